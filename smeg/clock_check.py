@@ -39,8 +39,11 @@ def plausible_time(wall: int, earliest: int, latest: int) -> int:
 
 def skew_text(ahead: int) -> str:
     """Describe a skew of `ahead` seconds, such as `3 days behind`, in the largest unit that fits twice."""
-    size, unit = next(((size, unit) for size, unit in _UNITS if abs(ahead) >= 2 * size), _UNITS[-1])
-    return f"{round(abs(ahead) / size)} {unit} {'ahead' if ahead > 0 else 'behind'}"
+    seconds = abs(ahead)
+    fitting_units = ((size, unit) for size, unit in _UNITS if seconds >= 2 * size)
+    size, unit = next(fitting_units, _UNITS[-1])
+    direction = "ahead" if ahead > 0 else "behind"
+    return f"{round(seconds / size)} {unit} {direction}"
 
 
 def clock_correction_hint(ahead: int) -> str:

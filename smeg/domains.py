@@ -35,7 +35,8 @@ def external_domain(text: str) -> str:
         raise ValueError(f"is {short_repr(text)}, which looks like an address")
     if last == DEFAULT_ZONE:
         raise ValueError(f"is {short_repr(text)}, but .{DEFAULT_ZONE} is reserved for the zones of meshes")
-    if found == "local" or last == "localhost" or (last == "arpa" and not is_within(found, "home.arpa")):
+    is_reserved_arpa = last == "arpa" and not is_within(found, "home.arpa")  # RFC 8375 gives that to home networks.
+    if found == "local" or last == "localhost" or is_reserved_arpa:
         raise ValueError(f"is {short_repr(text)}, which is reserved for a special use")
     return found
 
@@ -46,8 +47,12 @@ def is_within(name: str, parent: str) -> bool:
 
 def without_zone(text: str, zones: Iterable[str]) -> str:
     """`web` for a typed `Web.home.smeg.`, if `home.smeg` is among the zones. Any other text stays as it is."""
-    name = ".".join(map(label_or_text, text.lower().removesuffix(".").split(".")))
-    return next((name.removesuffix(f".{zone}") for zone in zones if name.endswith(f".{zone}")), text)
+    labels = text.lower().removesuffix(".").split(".")
+    name = ".".join(map(label_or_text, labels))
+    for zone in zones:
+        if name.endswith(f".{zone}"):
+            return name.removesuffix(f".{zone}")
+    return text
 
 
 def with_parents(name: str) -> Iterator[str]:

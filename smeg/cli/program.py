@@ -45,7 +45,8 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 
 def _store_option(context: click.Context, parameter: click.Parameter, value: object) -> None:
     settings = context.ensure_object(CliSettings)
-    if value is not None and value is not False and parameter.name is not None:
+    was_given = value is not None and value is not False
+    if was_given and parameter.name is not None:
         setattr(settings, parameter.name, value)
 
 
@@ -81,7 +82,9 @@ class Program(SectionedGroup):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        if not ctx.resilient_parsing and (advice := advice_for(args)):
+        is_completing = ctx.resilient_parsing  # click sets this during shell completion.
+        advice = None if is_completing else advice_for(args)
+        if advice:
             ctx.fail(advice)
         return super().resolve_command(ctx, args)
 
@@ -101,6 +104,7 @@ class Program(SectionedGroup):
             if isinstance(stream, io.TextIOWrapper):
                 # Escape the characters that the terminal's encoding lacks, instead of raising.
                 stream.reconfigure(errors="backslashreplace")
+
         words = list(sys.argv[1:] if args is None else args)
         try:
             translated = translate_legacy_syntax(words)
@@ -123,8 +127,10 @@ def _machine_format(words: Sequence[str]) -> str | None:
     if "--json" in words:
         return "json"
     words = [word.lower() for word in words]
-    asked = (name for name in MACHINE_FORMATS if f"--format={name}" in words or ("--format", name) in pairwise(words))
-    return next(asked, None)
+    for name in MACHINE_FORMATS:
+        if f"--format={name}" in words or ("--format", name) in pairwise(words):
+            return name
+    return None
 
 
 def _fail(error: Exception, machine_format: str | None) -> NoReturn:

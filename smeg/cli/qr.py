@@ -26,11 +26,19 @@ def print_qr_code(text: str) -> None:
         click.echo(text)  # It may hold the only copy of a device's private key.
         report("note", "this is too long for a QR code, so it is shown as text")
         return
+
+    # In a narrow window the margin shrinks, but to no less than one module.
     window = get_terminal_size()
-    margin = min(_MARGIN_MODULES, max(1, (window.columns - len(code.matrix)) // 2))
+    room_on_each_side = (window.columns - len(code.matrix)) // 2
+    margin = min(_MARGIN_MODULES, max(1, room_on_each_side))
     rows = [list(row) for row in code.matrix_iter(border=margin)]
-    pairs = zip_longest(rows[::2], rows[1::2], fillvalue=rows[0])  # The first row is blank margin.
-    lines = ["".join(_BLOCKS[upper][lower] for upper, lower in zip(*pair, strict=True)) for pair in pairs]
-    click.echo("\n".join(f"{_WHITE_ON_BLACK}{line}{_RESET}" if uses_colour() else line for line in lines))
+
+    blank_row = rows[0]  # It is part of the margin.
+    lines = []
+    for upper_row, lower_row in zip_longest(rows[::2], rows[1::2], fillvalue=blank_row):
+        line = "".join(_BLOCKS[upper][lower] for upper, lower in zip(upper_row, lower_row, strict=True))
+        lines.append(f"{_WHITE_ON_BLACK}{line}{_RESET}" if uses_colour() else line)
+    click.echo("\n".join(lines))
+
     if sys.stdout.isatty() and (len(rows) > window.columns or len(lines) > window.lines):
         report("note", f"the QR code needs {len(rows)} columns and {len(lines)} lines: enlarge the window, or zoom out")

@@ -30,8 +30,11 @@ class SectionedGroup(click.Group):
     ) -> tuple[str | None, click.Command | None, list[str]]:
         word = args[0]
         is_unknown = word not in self.list_commands(ctx) and not word.startswith("-")
-        if is_unknown and not ctx.resilient_parsing and (similar := self.similar_commands(ctx, word)):
-            refuse_command(ctx, word, similar)
+        is_completing = ctx.resilient_parsing  # click sets this during shell completion.
+        if is_unknown and not is_completing:
+            similar = self.similar_commands(ctx, word)
+            if similar:
+                refuse_command(ctx, word, similar)
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
@@ -48,7 +51,8 @@ def refuse_command(ctx: click.Context, typed: str, similar: Sequence[str]) -> No
 
 
 def first_sentence(command: click.Command) -> str:
-    text = " ".join(inspect.cleandoc(command.help or "").partition("\n\n")[0].split())
+    first_paragraph = inspect.cleandoc(command.help or "").partition("\n\n")[0]
+    text = " ".join(first_paragraph.split())
     return re.split(r"(?<=\.)\s", text, maxsplit=1)[0]
 
 

@@ -27,8 +27,11 @@ _ROOT_ONLY_COMMANDS = ("smeg-cli up", "smeg-cli down", "smeg-cli service")
 
 def with_sudo(command: str) -> str:
     """The command with `sudo` where this user needs it. It may be several commands, joined by `&&`, `||` or `|`."""
-    parts = _SHELL_OPERATOR.split(command)
-    return "".join(("sudo " if _needs_sudo(part) else "") + part.removeprefix("sudo ") for part in parts)
+    parts = []
+    for part in _SHELL_OPERATOR.split(command):
+        bare = part.removeprefix("sudo ")
+        parts.append(f"sudo {bare}" if _needs_sudo(part) else bare)
+    return "".join(parts)
 
 
 def with_sudo_in_text(text: str) -> str:
@@ -48,6 +51,7 @@ def _needs_sudo(command: str) -> bool:
         # A single word in backticks is a name, such as a configuration key, and not a command.
         return False
     if program == "smeg-cli" and ("--userspace" in arguments or has_own_daemon()):
+        # In userspace mode, the daemon belongs to this user.
         return False
     ran_with_sudo = program == "smeg-cli" and is_under_sudo and is_root
     first_two_words = " ".join(command.split()[:2])

@@ -105,7 +105,9 @@ def _candidates(command: str, *rest: str) -> Iterator[tuple[str, str]]:
     for word in (*rest[:1], *options):
         typed = f"{command} {word}".strip()
         if word in options:
-            yield (word if command in ("up", "set") else typed), f"option {word!r}"
+            # The tables list the options of `up` and `set` without their command.
+            key = word if command in ("up", "set") else typed
+            yield key, f"option {word!r}"
         else:
             yield typed, f"command {typed!r}"
     yield command.strip(), f"command {command.strip()!r}"

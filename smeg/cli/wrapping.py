@@ -44,7 +44,9 @@ def _wrap_line(text: str, width: int, prefix: str) -> str:
             lines[-1] += gap + word
         else:
             lines[-1] = lines[-1].rstrip(" ")
-            lines.append(" " * min(indent, max(0, width - width_on_terminal(word))) + word)
+            # A long word is indented less, so that it still fits.
+            spare_columns = max(0, width - width_on_terminal(word))
+            lines.append(" " * min(indent, spare_columns) + word)
     return "\n".join(lines)
 
 

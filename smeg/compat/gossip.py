@@ -28,5 +28,7 @@ def set_user_timeout(descriptor: int, seconds: float) -> None:
 
 
 def is_connected_to(self: Dialler | Transport, endpoint: Endpoint) -> bool:
-    targets = (self if isinstance(self, Dialler) else self._dialler)._targets.values()
+    """`smeg/moved.txt` installs this as a method of both classes. Hence the `self`."""
+    dialler = self if isinstance(self, Dialler) else self._dialler
+    targets = dialler._targets.values()
     return any(target.established and target.established.endpoint == endpoint for target in targets)

@@ -23,7 +23,9 @@ from types import ModuleType
 from typing import Any
 
 # Every program loads this module when it starts, so each section is sorted for binary search and parsed on demand.
-_SECTIONS = re.split(r"\n# (?=Names |Attributes )", Path(__file__).parents[1].joinpath("moved.txt").read_text())
+# The file has three sections. Each has a heading, and then lines of the form `OLD PRESENT`.
+_MOVED_FILE = Path(__file__).parents[1] / "moved.txt"
+_SECTIONS = re.split(r"\n# (?=Names |Attributes )", _MOVED_FILE.read_text())
 _MODULES, _NAMES, _ATTRIBUTES = (sorted(section.strip().split("\n")[1:]) for section in _SECTIONS)
 _REMOVED_PACKAGES = ("actors.node_parts", "actors.parts", "scenarios.playing", "smeg.former", "smeg.local.own")
 """Packages whose modules have all moved. They are imported as empty packages."""
@@ -99,29 +101,44 @@ class _MovedModuleLoader(SourceFileLoader):
 
 
 def _refuse_to_shadow(name: str, path: Sequence[str] | None) -> None:
-    is_in_moved_package = _present_name(_MODULES, name.rpartition(".")[0])  # Then `path` is another package's.
-    if not is_in_moved_package and (real := PathFinder.find_spec(name, path)) and real.origin:
+    """Raise `ImportError` if a real file has this old name, because the alias would hide it."""
+    package = name.rpartition(".")[0]
+    if _present_name(_MODULES, package):
+        return  # The whole package has moved, so `path` is another package's.
+    real = PathFinder.find_spec(name, path)
+    if real and real.origin:
         remedy = "rename the file, or delete it if an earlier version has left it"
         raise ImportError(f"{real.origin} has the name of a module that has moved (smeg/moved.txt): {remedy}")
 
 
 class _Finder:
+    """An entry of `sys.meta_path`. It returns None for the modules that Python's own finders should load."""
+
     @staticmethod
     def find_spec(fullname: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         if not fullname.startswith(("smeg", "actors", "scenarios")):
             return None
+
+        # An old name becomes an alias of the present module, or an empty package.
         moved_to = _present_name(_MODULES, fullname)
         if moved_to or fullname in _REMOVED_PACKAGES:
             _refuse_to_shadow(fullname, path)
-        if moved_to and (present := find_spec(moved_to)) and present.origin:
-            return ModuleSpec(fullname, _MovedModuleLoader(fullname, present.origin), origin=present.origin)
+        if moved_to:
+            present = find_spec(moved_to)
+            if present and present.origin:
+                return ModuleSpec(fullname, _MovedModuleLoader(fullname, present.origin), origin=present.origin)
         if fullname in _REMOVED_PACKAGES:
             return ModuleSpec(fullname, None, is_package=True)
+
+        # A present module needs a special loader only if it has lost names or attributes.
         old_names = _lines_starting_with(_ATTRIBUTES, f"{fullname}:") or _lines_starting_with(_NAMES, f"{fullname}:")
-        if old_names and (spec := PathFinder.find_spec(fullname, path)) and spec.origin:
-            spec.loader = _OldNamesLoader(fullname, spec.origin)
-            return spec
-        return None
+        if not old_names:
+            return None
+        spec = PathFinder.find_spec(fullname, path)
+        if spec is None or not spec.origin:
+            return None
+        spec.loader = _OldNamesLoader(fullname, spec.origin)
+        return spec
 
 
 # This module is loaded before the hook is installed, so it has to resolve its own old names.

@@ -24,7 +24,9 @@ def read_ended_meshes(folder: Path) -> tuple[EndedMesh, ...]:
 def read_exit_override(folder: Path) -> ExitOverride:
     """A damaged file counts as using an exit node, so that the kill switch fails closed."""
     override, damage = load_exit_override(folder)
-    return ExitOverride(use=True) if damage is not None else override or ExitOverride()
+    if damage is not None:
+        return ExitOverride(use=True)
+    return override or ExitOverride()
 
 
 def read_restored_name(folder: Path) -> str:
@@ -45,9 +47,12 @@ def read_bindings(path: Path) -> dict[str, str]:
 
 def read_mesh(self: MeshFolder, problems: list[Problem]) -> StoredMesh:
     """Raises `ValueError` if the mesh is damaged, or `LocalError` if it must not be used. Adds lesser damage to
-    `problems`."""
+    `problems`. The first parameter is `self` because `smeg/moved.txt` installs this as a method of `MeshFolder`."""
     stored, found = self.load()
     if stored is None:
-        raise found[0].error() if found[0].fault is Fault.REFUSED else ValueError(found[0].problem.message)
+        cause = found[0]
+        if cause.fault is Fault.REFUSED:
+            raise cause.error()
+        raise ValueError(cause.problem.message)
     problems.extend(damage.problem for damage in found)
     return stored

@@ -19,6 +19,7 @@ from smeg.model.storage.stored_mesh import StoredMesh
 
 _DOMAIN = re.compile(r"(?=.{1,253}\Z)([a-z0-9][a-z0-9-]*\.)*[a-z][a-z0-9-]*")
 _RESOLVED_STUBS = (IPv4Address("127.0.0.53"), IPv4Address("127.0.0.54"))
+"""The addresses at which systemd-resolved listens for this host alone."""
 
 
 def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool, offers_exit: bool = False) -> PeerHost:
@@ -45,13 +46,15 @@ def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool, offers
 
 
 def _public_dns(config: Config) -> str:
+    """The first server of `publicDns`, or the default. Empty unless it has a public address and the standard port."""
     server = next(iter(config.public_dns), HostPort(PUBLIC_DNS_SERVER, PORT))
     return "" if is_private(server.host) or server.port != PORT else server.host
 
 
 def without_lan(host: PeerHost) -> PeerHost:
     """The host details that an admin on another machine may know."""
-    public = [each for each in host["addresses"] if ":" not in each and not is_private(each)]
+    ipv4 = [each for each in host["addresses"] if ":" not in each]
+    public = [each for each in ipv4 if not is_private(each)]
     return {**host, "addresses": public, "routed": [], "resolvers": [], "search_domains": [], "runs_dns_server": False}
 
 
@@ -60,7 +63,8 @@ def search_domains(file: Path = Path("/etc/resolv.conf")) -> list[str]:
     domains: list[str] = []
     if file.exists():
         for line in file.read_text(errors="replace").lower().splitlines():
-            match re.split("[#;]", line)[0].split():
+            without_comment = re.split("[#;]", line)[0]
+            match without_comment.split():
                 case ["search" | "domain", *listed]:
                     domains = [word.removesuffix(".") for word in listed]
     return [word for word in dict.fromkeys(domains) if _DOMAIN.fullmatch(word)]

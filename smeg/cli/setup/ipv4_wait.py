@@ -33,12 +33,22 @@ def await_address(settings: CliSettings, mesh: str, requested: str) -> ChosenAdd
     for _ in poll_for(_TIMEOUT):
         rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
         address = next((row.get("ipv4") for row in rows if row.get("self")), None)
-        if requested == "auto" or (address and number_of(IPv4Address(address)) == number_of(IPv4Address(requested))):
+        if requested == "auto":
             return {"ipv4": address}
-        status = settings.ask(STATUS({"mesh": mesh}))
-        refusals = (each for each in (*status["problems"], *status.get("notes", [])) if each["code"] in _REFUSAL_CODES)
-        refusal = next((f"{each['message']}; {each['hint']}" for each in refusals), "")
+        if address and number_of(IPv4Address(address)) == number_of(IPv4Address(requested)):
+            return {"ipv4": address}
+
+        refusal = _reported_refusal(settings, mesh)
         if refusal and time.monotonic() >= fresh_at:
             break
     refusal = refusal or f"this node has not taken {requested} yet; see `smeg-cli status`"
     return {"ipv4": address, "ipv4_refusal": refusal}
+
+
+def _reported_refusal(settings: CliSettings, mesh: str) -> str:
+    """The daemon's reason for not taking the requested address. Empty if it reports none."""
+    status = settings.ask(STATUS({"mesh": mesh}))
+    for each in (*status["problems"], *status.get("notes", [])):
+        if each["code"] in _REFUSAL_CODES:
+            return f"{each['message']}; {each['hint']}"
+    return ""

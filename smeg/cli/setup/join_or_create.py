@@ -58,6 +58,7 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
     While no member responds, this retries until the monotonic time `deadline`. With None, it retries only while the
     daemon is still starting the mesh.
     """
+    # First get the token. For a code, this asks the inviting machine.
     attempt = partial(_request_or_joined_mesh, settings, invitation)
     request = _retry(attempt, ("code-unanswered",), deadline or time.monotonic())  # Without a deadline, try once.
     if isinstance(request, _AlreadyJoined):
@@ -65,7 +66,10 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
         return existing_mesh(meshes[0], has_joined=False)
 
     def send_join() -> JoinedMesh:
-        timeout = None if deadline is None else max(round(deadline - time.monotonic()), _RETRY_INTERVAL_SECONDS)
+        timeout: float | None = None
+        if deadline is not None:
+            seconds_left = round(deadline - time.monotonic())
+            timeout = max(seconds_left, _RETRY_INTERVAL_SECONDS)
         return replace(settings, timeout=timeout).ask(JOIN_MESH(request))
 
     # If this node is already in the mesh, its daemon may still be starting.
@@ -73,7 +77,9 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
     with token_cache.caching_token_on_failure(invitation, request):
         left = _leave_empty_meshes_of_same_name(settings, request["token"])
         handle_mesh_name_conflict(settings, request["token"])
-        membership = _retry(send_join, transient_codes, deadline or time.monotonic() + _START_TIMEOUT_SECONDS)
+        retry_until = deadline or time.monotonic() + _START_TIMEOUT_SECONDS
+        membership = _retry(send_join, transient_codes, retry_until)
+
     if membership.get("already"):
         # The daemon has only begun to connect to the token's peers. `up` removes the cached token once one replies.
         token_cache.try_cache_token(invitation, request)
@@ -89,8 +95,10 @@ def _request_or_joined_mesh(settings: CliSettings, invitation: str | Code) -> Jo
         return token_cache.join_request_for(settings.ask, invitation)
     except LocalError as error:
         may_be_used_up = error.problem.code in ("code-over", "code-unanswered")  # The inviter stops serving it then.
-        if may_be_used_up and isinstance(invitation, Code) and (mesh := _mesh_of_inviter(settings, invitation)):
-            return _AlreadyJoined(mesh)
+        if may_be_used_up and isinstance(invitation, Code):
+            mesh = _mesh_of_inviter(settings, invitation)
+            if mesh:
+                return _AlreadyJoined(mesh)
         raise
 
 
@@ -122,9 +130,12 @@ def _await_configured_join(settings: CliSettings, deadline: float | None) -> boo
             if error.problem.code == "timeout" and failure is not None:
                 break  # The daemon's last reason is more informative.
             raise
-        problem = next((each for each in problems if each["code"] in (NOT_JOINED.code, AUTO_JOIN_DISABLED.code)), None)
+
+        join_problems = (each for each in problems if each["code"] in (NOT_JOINED.code, AUTO_JOIN_DISABLED.code))
+        problem = next(join_problems, None)
         if problem is None:
-            return failure is not None
+            was_pending = failure is not None
+            return was_pending
         failure = LocalError(problem["code"], problem["message"], problem["hint"])
         if problem["code"] == AUTO_JOIN_DISABLED.code:
             break
@@ -142,8 +153,10 @@ def _leave_empty_meshes_of_same_name(settings: CliSettings, token: str) -> list[
     left = []
     for mesh in settings.ask(LIST_MESHES({})).get("meshes", []):
         reference: InMesh = {"mesh": mesh["id"]}
-        if mesh["id"] == parsed_token.mesh or mesh.get("name") != parsed_token.name or mesh.get("members") != 1:
+        is_other_of_same_name = mesh["id"] != parsed_token.mesh and mesh.get("name") == parsed_token.name
+        if not is_other_of_same_name or mesh.get("members") != 1:
             continue
+
         tokens = settings.ask(LIST_TOKENS(reference)).get("tokens", [])
         has_valid_token = any(each["state"] == "valid" and not may_belong_to_code(each) for each in tokens)
         if not has_valid_token and not settings.ask(MEMBERS({"mesh": mesh["id"]})).get("statics"):
@@ -160,6 +173,7 @@ def _mesh_of_inviter(settings: CliSettings, code: Code) -> MeshRow | None:
                 rows = settings.ask(MEMBERS({"mesh": mesh["id"]})).get("members", [])
                 if has_inviter(code, (row for row in rows if row.get("state") == "alive")):
                     return mesh
+                # A daemon that has just started has not heard from the inviter yet. Only then is it worth waiting.
                 if not has_inviter(code, (row for row in rows if row.get("state") == "unknown")):
                     break
     return None
@@ -169,8 +183,13 @@ def has_inviter(code: Code, members: Iterable[MemberRow]) -> bool:
     """Whether one of `members` has issued `code`, judging by the code's primary address. Its LAN address is ignored,
     because many home networks use the same ones. `found_at` is the endpoint in the code that this node joined by."""
     others = [row for row in members if row.get("self") is not True]
-    endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
-    return any(endpoint.rpartition(":")[0].strip("[]") == code.endpoint.host for endpoint in endpoints)
+    for row in others:
+        endpoints = row.get("endpoints") or []
+        for endpoint in (row.get("found_at"), *endpoints):
+            host = str(endpoint).rpartition(":")[0].strip("[]")
+            if host == code.endpoint.host:
+                return True
+    return False
 
 
 def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float | None) -> MeshSetup:
@@ -213,7 +232,8 @@ def _check_no_damaged_mesh(settings: CliSettings) -> None:
 def _active_meshes(settings: CliSettings, name: str | None) -> list[MeshRow]:
     """The meshes of this name, or all. Waits until the first of them is active, because the daemon may be starting."""
     for _ in poll_for(_START_TIMEOUT_SECONDS):
-        rows = [row for row in settings.ask(LIST_MESHES({})).get("meshes", []) if name in (None, row.get("name"))]
+        meshes = settings.ask(LIST_MESHES({})).get("meshes", [])
+        rows = [row for row in meshes if name is None or row.get("name") == name]
         if not rows or rows[0].get("state") == "active":
             break
     return rows

@@ -19,10 +19,12 @@ from smeg.steps.configuring import config_or_defaults
 from smeg.steps.polling import poll_for
 
 _EXTENSION_SECONDS = 90.0
-"""How long a new lease may take to reach this machine."""
+"""How long a new lease (the time for which a sign-in grants access) may take to reach this machine."""
+_MAX_LINE_CHARACTERS = 200
 
 
 def join_by_sign_in(settings: CliSettings, url: str, deadline: float | None) -> MeshSetup:
+    """Let the user sign in at `url`. A new machine gets a join token, and a member gets a new lease instead."""
     service = SignOnClient(url, find_proxy(config_or_defaults()))
     node = settings.ask(STATUS({}))["node"]
     service.check()
@@ -37,7 +39,8 @@ def join_by_sign_in(settings: CliSettings, url: str, deadline: float | None) -> 
 def _ask_for_code(service: SignOnClient, node: str) -> JoinResponse:
     while True:
         click.echo("Code: ", nl=False, err=True)
-        if not (line := sys.stdin.readline(200)):
+        line = sys.stdin.readline(_MAX_LINE_CHARACTERS)
+        if not line:
             raise LocalError("no-code", "no code was typed", "run this at a terminal; scripts join with a token")
         try:
             return service.redeem(line.encode("ascii", "ignore").decode(), node)
@@ -54,6 +57,7 @@ def _await_extension(settings: CliSettings, mesh: str, url: str) -> MeshSetup:
     for _ in poll_for(_EXTENSION_SECONDS, interval=0.5):
         status = settings.ask(STATUS({"mesh": mesh}))
         codes = {each["code"] for each in (*status["problems"], *status["notes"])}
-        if status["meshes"][0]["state"] == "active" and not codes & {ACCESS_ENDING.code, MEMBERSHIP_EXPIRED.code}:
+        has_old_lease = ACCESS_ENDING.code in codes or MEMBERSHIP_EXPIRED.code in codes
+        if status["meshes"][0]["state"] == "active" and not has_old_lease:
             return existing_mesh(status["meshes"][0], has_joined=False)
     raise LocalError("no-answer", "the new lease has not reached this machine yet", "see `smeg-cli status`")

@@ -32,10 +32,12 @@ def userspace_values(switch_on: bool, publish: Sequence[str], forward: Sequence[
     config = load_config(None) if os.path.exists(default_config_file(own_only=True)) else default_config()
     values: dict[str, object] = {}
     if publish:
-        config = replace(config, publish=tuple(parse_argument(published_port, p) for p in publish if p != "none"))
+        ports = tuple(parse_argument(published_port, text) for text in publish if text != "none")
+        config = replace(config, publish=ports)
         values["publish"] = config.publish
     if forward:
-        config = replace(config, local_forward=tuple(parse_argument(local_forward, f) for f in forward if f != "none"))
+        forwards = tuple(parse_argument(local_forward, text) for text in forward if text != "none")
+        config = replace(config, local_forward=forwards)
         values["localForward"] = config.local_forward
     if switch_on and config.backend != "netstack":
         build_if_missing(partial(report, "waiting"))
@@ -43,6 +45,7 @@ def userspace_values(switch_on: bool, publish: Sequence[str], forward: Sequence[
         values |= {"backend": config.backend, "socksPort": config.socks_port}
         if os.geteuid() == 0:  # Root's daemon may run as another user.
             values["socksUsers"] = list(dict.fromkeys((0, *config.socks_users)))
+
     check_userspace(config)
     if publish and config.publish:
         report("warning", "a published service sees every caller as localhost, so it must not trust that address")
@@ -71,7 +74,8 @@ def nc(settings: CliSettings, host: str, port: int) -> None:
             connection.settimeout(None)
             _copy_standard_streams(connection)
     except (OSError, UnicodeError) as error:
-        message = f"the connection to {to} has failed: {getattr(error, 'strerror', None) or error}"
+        reason = getattr(error, "strerror", None) or error
+        message = f"the connection to {to} has failed: {reason}"
         hint = f"`smeg-cli why {to.host} --port {port}` shows the path and the rules"
         raise LocalError("not-reached", message, hint) from error
 

@@ -1,7 +1,8 @@
 """Kills root helpers that have outlived their daemons.
 
-A helper normally exits right after its daemon. One that hangs would keep its lock and its privileges, and could resume
-stale work at any time. Helpers are identified only through /proc, which the daemon's user cannot forge.
+A *helper* is the child process that keeps root's privileges for the unprivileged daemon. It normally exits right after
+its daemon. One that hangs would keep its lock and its privileges, and could resume stale work at any time. Helpers are
+identified only through /proc, which the daemon's user cannot forge.
 """
 
 from __future__ import annotations
@@ -19,13 +20,19 @@ _WAIT_SECONDS = HELPER_EXIT_SECONDS + 1.0
 
 def kill_orphaned_helpers(daemon: User) -> None:
     """Kill each helper whose parent no longer runs as the user `daemon`. Needs root."""
-    for pid in (int(name) for name in os.listdir("/proc") if name.isdecimal()):
-        if _is_orphaned(pid, daemon) and (helper := OtherProcess.find(pid)) is not None:
-            # Resume a stopped helper first, so that it can kill its hooks and exit.
-            has_exited = helper.signal_and_wait(signal.SIGCONT, _WAIT_SECONDS)
-            # For a moment, a new child of a helper and the helper of a starting daemon look like orphans, too.
-            if not has_exited and _is_orphaned(pid, daemon):
-                helper.signal_and_wait(signal.SIGKILL, _WAIT_SECONDS)
+    pids = [int(name) for name in os.listdir("/proc") if name.isdecimal()]
+    for pid in pids:
+        if not _is_orphaned(pid, daemon):
+            continue
+        helper = OtherProcess.find(pid)
+        if helper is None:
+            continue
+
+        # Resume a stopped helper first, so that it can kill its hooks and exit.
+        has_exited = helper.signal_and_wait(signal.SIGCONT, _WAIT_SECONDS)
+        # For a moment, a new child of a helper and the helper of a starting daemon look like orphans, too.
+        if not has_exited and _is_orphaned(pid, daemon):
+            helper.signal_and_wait(signal.SIGKILL, _WAIT_SECONDS)
 
 
 def _is_orphaned(pid: int, daemon: User) -> bool:
@@ -33,14 +40,16 @@ def _is_orphaned(pid: int, daemon: User) -> bool:
     try:
         if (process / "comm").read_bytes() != f"{PROCESS_NAME}\n".encode():
             return False
-        return (
-            _status_field(process, b"Uid") == 0
-            # With a symlink, any user can give the helper's name to a setuid program.
-            and (process / "exe").readlink().name.startswith("python")
-            # A container has its own daemon, with another user.
-            and (process / "ns/pid").readlink() == Path("/proc/self/ns/pid").readlink()
-            and _status_field(Path("/proc", str(_status_field(process, b"PPid"))), b"Uid") != daemon.uid
-        )
+        if _status_field(process, b"Uid") != 0:
+            return False
+        # With a symlink, any user can give the helper's name to a setuid program.
+        if not (process / "exe").readlink().name.startswith("python"):
+            return False
+        # A container has its own daemon, with another user.
+        if (process / "ns/pid").readlink() != Path("/proc/self/ns/pid").readlink():
+            return False
+        parent = Path("/proc", str(_status_field(process, b"PPid")))
+        return _status_field(parent, b"Uid") != daemon.uid
     except (FileNotFoundError, ProcessLookupError, PermissionError):
         # The process has exited, or has privileges that a helper of this service cannot have.
         return False
@@ -48,4 +57,6 @@ def _is_orphaned(pid: int, daemon: User) -> bool:
 
 def _status_field(process: Path, field: bytes) -> int:
     """The first number in a field of proc_pid_status(5)."""
-    return int((process / "status").read_bytes().partition(b"\n" + field + b":")[2].split()[0])
+    status = (process / "status").read_bytes()
+    _, _, after_name = status.partition(b"\n" + field + b":")
+    return int(after_name.split()[0])

@@ -48,21 +48,28 @@ def separate_privileges(source: ConfigSource, clean_up: bool) -> Separation:
         return Separation(has_helper=True)
     if os.geteuid() != 0:
         return NOT_SEPARATED
+
     config_text = source.read()
     config = source.parse(config_text)
     user = daemon_user()
     folder = state_folder(config.state_dir)
     is_user_owned = belongs_to_daemon(folder)
-    if not is_user_owned and (clean_up or os.environ.get(OWN_USER_VARIABLE) != "yes"):
+    may_hand_over = not clean_up and os.environ.get(OWN_USER_VARIABLE) == "yes"
+    if not is_user_owned and not may_hand_over:
         return NOT_SEPARATED
     if user is None:
         return Separation(has_helper=False, obstacle=f"this host has no user {USER_NAME}")
+
+    # Before the state folder is handed over, an obstacle only keeps the daemon root. Afterwards it is an error.
     if is_user_owned:
         refuse_exposed_files(config, config_text.path)
-    elif obstacle := next(chain(exposed_files(config, config_text.path), missing_access(config)), ""):
-        return Separation(has_helper=False, obstacle=obstacle)
     else:
+        obstacles = chain(exposed_files(config, config_text.path), missing_access(config))
+        obstacle = next(obstacles, "")
+        if obstacle:
+            return Separation(has_helper=False, obstacle=obstacle)
         _chown_state(folder, user)
+
     _create_tmpfs_folder(user)
     kill_orphaned_helpers(user)
     _fork_helper(source, config, user)

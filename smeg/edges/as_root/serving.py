@@ -30,11 +30,14 @@ HELPER_EXIT_SECONDS = 1.0
 
 
 def serve(daemon: socket.socket, handler: RequestHandler) -> None:
+    """Serve until the daemon closes its socket. For each call it sends one byte, with a new socket for that call."""
     Path("/proc/self/comm").write_text(PROCESS_NAME)
     # The daemon still needs its helper after these signals. Not SIG_IGN, because hooks would inherit that.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1):
         signal.signal(number, lambda *_: None)
-    decoder: json.Decoder[Request] = json.Decoder(reduce(or_, Request.__subclasses__()))  # A tagged union.
+
+    any_request = reduce(or_, Request.__subclasses__())  # The tagged union `A | B | …` of all request types.
+    decoder: json.Decoder[Request] = json.Decoder(any_request)
     calls: list[threading.Thread] = []
     while True:
         byte, descriptors = receive_byte(daemon, max_descriptors=1)
@@ -47,6 +50,7 @@ def serve(daemon: socket.socket, handler: RequestHandler) -> None:
                 calls[-1].start()
             else:
                 os.close(descriptor)
+
     deadline = time.monotonic() + HELPER_EXIT_SECONDS
     for call in calls:
         call.join(deadline - time.monotonic())
@@ -60,8 +64,10 @@ def _serve_call(descriptor: int, decoder: json.Decoder[Request], handler: Reques
         connection = socket.socket(fileno=descriptor)
         until_closed.callback(connection.detach)
         # Accept only a socketpair. A connected socket could lead to a service that trusts whatever root sends.
-        if connection.family != socket.AF_UNIX or connection.type != socket.SOCK_STREAM or connection.getpeername():
+        is_unix_stream = connection.family == socket.AF_UNIX and connection.type == socket.SOCK_STREAM
+        if not is_unix_stream or connection.getpeername():
             return
+
         line, _ = receive_line(connection)
         if is_readable(connection, 0.0):
             # The daemon has hung up already, and its stale request could undo newer work.

@@ -74,7 +74,9 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
             with open(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w") as tar:
                 for path in sorted(folder.rglob("*")):
                     name = str(path.relative_to(folder))
-                    if name != DATABASE and _is_archived(name) and path.is_file() and not path.is_symlink():
+                    if name == DATABASE or not _is_archived(name):
+                        continue  # The database is in use, so its copy is added below instead.
+                    if path.is_file() and not path.is_symlink():
                         tar.add(path, name)
                 tar.add(database, DATABASE)
         except BaseException:
@@ -110,7 +112,8 @@ def restore_archive(
         try:
             _unpack(archive, staged)
             meshes = _mark_restored(staged)
-            write_restored_name(staged, next((mesh.node_name for mesh in meshes if mesh.node_name), ""))
+            node_name = next((mesh.node_name for mesh in meshes if mesh.node_name), "")
+            write_restored_name(staged, node_name)
             dropped_users = forget_excepted_users(staged)
             if has_meshes and make_room is not None:
                 make_room()
@@ -194,7 +197,8 @@ def _mark_restored(folder: Path) -> list[_RestoredMesh]:
         except (ValueError, RemoteError):
             continue
         # Of two machines with one identity, the later restore wins. So the time grows even if the clock is behind.
-        restored = replace(stored, restored=max(int(time.time()), stored.restored + 1), stale=True)
+        restored_at = max(int(time.time()), stored.restored + 1)
+        restored = replace(stored, restored=restored_at, stale=True)
         write_file(path / DESCRIPTION.name, encode(restored), PRIVATE_FILE)
         MeshFolder(path).write_marker(BACKED_UP)
         meshes.append(_RestoredMesh(stored.name, node_name=record.name if record is not None else ""))

@@ -51,15 +51,18 @@ def unseal(sealed: bytes, passphrase: Secret) -> bytes:
     parameters = _SCRYPT_PARAMETERS.fullmatch(header[2]) if header is not None else None
     if header is None or parameters is None:
         raise _damaged_error()
+
     cost = int(parameters[1])
     blocks = int(parameters[2])
     parallel = int(parameters[3])
+    salt = bytes.fromhex(parameters[4].decode())
     body = sealed[header.end() : -_DIGEST_BYTES]
     nonce = body[:_NONCE_BYTES]
     encrypted = body[_NONCE_BYTES:]
     if not encrypted or not _are_valid_scrypt_parameters(cost, blocks, parallel):
         raise _damaged_error()
-    key = _derive_key(passphrase, bytes.fromhex(parameters[4].decode()), cost, blocks, parallel)
+
+    key = _derive_key(passphrase, salt, cost, blocks, parallel)
     try:
         return zlib.decompress(ChaCha20Poly1305(key).decrypt(nonce, encrypted, header[0]))
     except InvalidTag:
@@ -80,7 +83,8 @@ def check_integrity(sealed: bytes) -> None:
 
 
 def _are_valid_scrypt_parameters(cost: int, blocks: int, parallel: int) -> bool:
-    is_valid_cost = cost.bit_count() == 1 and 1 < cost.bit_length() <= 16 * blocks  # RFC 7914, section 2.
+    is_power_of_two = cost.bit_count() == 1
+    is_valid_cost = is_power_of_two and 1 < cost.bit_length() <= 16 * blocks  # RFC 7914, section 2.
     memory_bytes = 128 * blocks * cost  # RFC 7914, section 5.
     return is_valid_cost and 0 < memory_bytes <= _MAX_MEMORY and 0 < parallel <= _MAX_PARALLEL
 

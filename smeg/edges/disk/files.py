@@ -187,7 +187,8 @@ def _write_new(path: Path, data: bytes, mode: int) -> None:
     try:
         unwritten = memoryview(data)
         while unwritten:
-            unwritten = unwritten[os.write(descriptor, unwritten) :]
+            written = os.write(descriptor, unwritten)
+            unwritten = unwritten[written:]
         os.fchmod(descriptor, mode)
         os.fsync(descriptor)
     finally:

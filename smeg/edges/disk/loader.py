@@ -50,7 +50,10 @@ def load(folder: Path, file: StateFile, parse: Parser[T], is_expected: bool = Fa
         damage = _damage(path, file, Fault.INVALID, f"is damaged: {reason}")
     except LocalError as error:
         damage = Damage(file.name, Fault.REFUSED, error.problem)
-    return None, None if file.policy is Policy.CACHE else damage
+
+    if file.policy is Policy.CACHE:
+        return None, None
+    return None, damage
 
 
 def save(folder: Path, file: StateFile, parse: Parser[object], data: bytes, mode: int = PRIVATE_FILE) -> None:
@@ -83,20 +86,23 @@ def keep_copy(path: Path) -> None:
     """Give a damaged file a second name. That needs no space, and works even if the file is unreadable. Raises
     `LocalError`."""
     with store_errors(f"keep a copy of the damaged {path}"):
-        # An earlier attempt to replace the file may have failed.
-        if not any(os.path.samestat(path.lstat(), copy.lstat()) for copy in _copies(path).values()):
-            target = path_for_copy(path)
-            try:
-                os.link(path, target, follow_symlinks=False)
-            except OSError:
-                os.rename(path, target)  # It belongs to another user, or the file system has no hard links.
+        # An earlier attempt to replace the file may have failed, and left a link to it.
+        is_kept = any(os.path.samestat(path.lstat(), copy.lstat()) for copy in _copies(path).values())
+        if is_kept:
+            return
+        target = path_for_copy(path)
+        try:
+            os.link(path, target, follow_symlinks=False)
+        except OSError:
+            os.rename(path, target)  # It belongs to another user, or the file system has no hard links.
 
 
 def path_for_copy(path: Path, companion: str = "") -> Path:
     """The path for the next damaged version of a file. This removes the oldest ones beyond the limit, each with the
     file that has the further suffix `companion`. Raises `OSError`."""
     copies = _copies(path)
-    for number in sorted(copies, reverse=True)[MAX_DAMAGED_COPIES - 1 :]:
+    newest_first = sorted(copies, reverse=True)
+    for number in newest_first[MAX_DAMAGED_COPIES - 1 :]:  # One place stays free for the new copy.
         for suffix in {"", companion}:
             append_suffix(copies[number], suffix).unlink(missing_ok=True)
     return append_suffix(path, f".damaged-{max(copies, default=0) + 1}")

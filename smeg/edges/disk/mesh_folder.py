@@ -4,8 +4,9 @@ A replacement key is staged in a `.next` file until `mesh.json` names it, so a c
 new one. A root or admin key may be the only authority over a mesh, so its folder is renamed instead of deleted.
 *Planned* and *former* are the next and the previous WireGuard key during a key rotation.
 
-The manifest is written after `mesh.json` and removed before it. So it witnesses that a missing `mesh.json` was lost,
-and `mesh.json` in turn witnesses the keys that it names.
+The *description* is the content of `mesh.json`, and a key's *stem* is its file name without `.key`. The *manifest*
+lists the admin documents that the database must contain. It is written after `mesh.json` and removed before it, so a
+manifest without a `mesh.json` proves a loss. Likewise, `mesh.json` names the keys that must exist.
 """
 
 from __future__ import annotations
@@ -68,18 +69,29 @@ class MeshFolder:
         if description is None:
             return None, [damage] if damage is not None else []
         self._commit_staged_keys(description.keys)
-        keys = {stem: self._load_key(stem, description.keys) for stem in _KEY_FILES}
-        secrets = {stem: secret for stem, (secret, _) in keys.items() if secret is not None}
-        manifest, damage = loader.load(self.path, files.MANIFEST, _parse_manifest)
-        if damage is not None:
+
+        secrets: dict[str, Secret] = {}
+        damages: list[Damage | None] = []
+        for stem in _KEY_FILES:
+            secret, key_damage = self._load_key(stem, description.keys)
+            damages.append(key_damage)
+            if secret is not None:
+                secrets[stem] = secret
+
+        manifest, manifest_damage = loader.load(self.path, files.MANIFEST, _parse_manifest)
+        if manifest_damage is not None:
             manifest = Manifest(was_damaged=True, was_lost=True)
+
+        # After a rollback, 1.7.0 drops the unlisted devices from `mesh.json`. Their copy brings them back.
         copied, copy_damage = loader.load(self.path, files.UNLISTED_DEVICES, _parse_unlisted)
         devices = description.statics
         if all(each.is_listed for each in devices):
             devices = with_unlisted(devices, copied or ())
-        found = list(filter(None, (*(each for _, each in keys.values()), damage, copy_damage)))
+
+        found = [each for each in (*damages, manifest_damage, copy_damage) if each is not None]
         if "wireguard" not in secrets:
             return None, found
+
         worked, _ = loader.load(self.path, files.ENDPOINTS, _parse_endpoints)
         stored = StoredMesh(
             id=self.path.name,
@@ -113,14 +125,17 @@ class MeshFolder:
     def repair(self, known: StoredMesh) -> None:
         """Rewrite `mesh.json` and the keys from memory, if they are damaged. Missing files may have been deleted on
         purpose, so they stay missing."""
-        if _is_repairable(self._load_description()[1]):
+        _, damage = self._load_description()
+        if _is_repairable(damage):
             loader.save(self.path, files.DESCRIPTION, self._parse_description, encode(known))
         description, _ = self._load_description()
         public_keys = description.keys if description is not None else {}
         for stem, secret in secret_keys(known).items():
             # After a save that has failed halfway, the disk may have newer keys than `known`.
-            is_current = public_keys.get(stem) == PUBLIC_KEY_OF[stem](secret)
-            if is_current and _is_repairable(self._load_key(stem, public_keys)[1]):
+            if public_keys.get(stem) != PUBLIC_KEY_OF[stem](secret):
+                continue
+            _, damage = self._load_key(stem, public_keys)
+            if _is_repairable(damage):
                 loader.save(self.path, _KEY_FILES[stem], _key_parser(stem, public_keys), encode_key(secret))
 
     def _load_description(self, is_expected: bool = False) -> tuple[Description | None, Damage | None]:
@@ -170,8 +185,12 @@ class MeshFolder:
 
     def describe(self, mesh: StoredMesh) -> bytes:
         """The new `mesh.json`. It keeps naming an admin key that could not be read, so that its loss stays known."""
-        former, _ = self._load_description() if mesh.admin_seed is None else (None, None)
-        return encode(mesh, admin_key=former.keys.get("admin") if former is not None else None)
+        admin_key = None
+        if mesh.admin_seed is None:
+            on_disk, _ = self._load_description()
+            if on_disk is not None:
+                admin_key = on_disk.keys.get("admin")
+        return encode(mesh, admin_key=admin_key)
 
     def stage(self, mesh: StoredMesh) -> None:
         """Write the key files. A replacement key stays in a `.next` file until `commit`."""
@@ -180,7 +199,7 @@ class MeshFolder:
             file = _KEY_FILES[stem]
             present, _ = loader.load(self.path, file, parse_key)
             if present != key and stem in ("root", "admin"):
-                (self.path / BACKED_UP).unlink(missing_ok=True)
+                (self.path / BACKED_UP).unlink(missing_ok=True)  # No earlier backup has the new key.
             if present is None:
                 loader.save(self.path, file, parse_key, encode_key(key))
             elif present != key:
@@ -193,11 +212,11 @@ class MeshFolder:
 
     @contextmanager
     def committing(self, description: bytes) -> Iterator[None]:
-        """`commit` after the block, unless it raises. The files take their space before it, so on a full disk the block
-        does not run, and no file changes."""
+        """Run the `with` block, and then `commit` unless it has raised. The new files are written under temporary names
+        first, so on a full disk the block does not run, and no file changes."""
         parsed = self._parse_description(description)
         unlisted = [each.fields() for each in parsed.statics if not each.is_listed]
-        # The copy changes first. A stale one would bring the last unlisted device back after a crash.
+        # The copy in `devices.json` changes first. A stale one would bring the last unlisted device back after a crash.
         with loader.staged(self.path, files.DESCRIPTION, self._parse_description, description):
             if unlisted:
                 with loader.staged(self.path, files.UNLISTED_DEVICES, _parse_unlisted, orjson.dumps(unlisted)):

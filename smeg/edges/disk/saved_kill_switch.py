@@ -1,7 +1,7 @@
 """Reads and writes `exit.nft` and `exit.nft.lifted`: the kill switch as an `nft` script.
 
 The first line is a comment that repeats `exit.json`. It shows whether `smeg-cli exit use` has caused the kill switch,
-or the configuration. So it also witnesses that `exit.json` has existed. Releases up to 1.6 write no such comment.
+or the configuration. So it also proves that `exit.json` has existed. Releases up to 1.6 write no such comment.
 """
 
 from __future__ import annotations
@@ -43,8 +43,10 @@ def load_kill_switch(folder: Path, file: StateFile = KILL_SWITCH) -> tuple[Saved
 
 def save_kill_switch(folder: Path, saved: SavedKillSwitch, file: StateFile = KILL_SWITCH) -> None:
     """Raises `LocalError` (`store-failed`)."""
-    # `turned_off` is free text, and does not apply while there is a kill switch.
-    comment = _COMMENT + encode_exit_override(replace(saved.override, turned_off="")) if saved.override else b""
+    comment = b""
+    if saved.override:
+        # `turned_off` is free text, and does not apply while there is a kill switch.
+        comment = _COMMENT + encode_exit_override(replace(saved.override, turned_off=""))
     save(folder, file, _parse, comment + saved.script.encode())
 
 

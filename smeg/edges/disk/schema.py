@@ -54,9 +54,15 @@ def newer_database_error(path: Path, version: int, supported: int) -> LocalError
     """The error for a database from a newer release. The hint offers a rollback if a pre-upgrade copy exists."""
     message = f"the database {path} is from a newer smegmesh (version {version}; this program reads {supported})"
     hint = "install the newer version again"
-    copies = (_COPY_SUFFIX.fullmatch(name.removeprefix(path.name)) for name in os.listdir(path.parent))
-    older = max((int(match[1]) for match in copies if match is not None and int(match[1]) <= supported), default=None)
-    if older is not None:
-        old, new, wal = (shlex.quote(str(append_suffix(path, suffix))) for suffix in (f".version-{older}", "", "-wal"))
+    readable_versions = []
+    for name in os.listdir(path.parent):
+        match = _COPY_SUFFIX.fullmatch(name.removeprefix(path.name))
+        if match is not None and int(match[1]) <= supported:
+            readable_versions.append(int(match[1]))
+
+    if readable_versions:
+        old = shlex.quote(str(append_suffix(path, f".version-{max(readable_versions)}")))
+        new = shlex.quote(str(path))
+        wal = shlex.quote(str(append_suffix(path, "-wal")))
         hint += f"; or roll back to the copy from before the upgrade: `rm -f {wal} && mv {old} {new}`"
     return LocalError("database-newer", message, hint)

@@ -29,7 +29,9 @@ def _is_shared_volume(path: Path) -> bool:
     except OSError:
         # The error is reported when the folder is opened.
         return False
-    is_shared = mode & (stat.S_IWGRP | stat.S_IWOTH) or (mode & 0o077 and os.path.ismount(path))
+    others_may_write = mode & (stat.S_IWGRP | stat.S_IWOTH)
+    others_have_access = mode & (stat.S_IRWXG | stat.S_IRWXO)
+    is_shared = others_may_write or (others_have_access and os.path.ismount(path))
     return stat.S_ISDIR(mode) and bool(is_shared)
 
 

@@ -67,16 +67,21 @@ class _Destination(Struct, frozen=True):
 
 
 class _Lookup(Struct, eq=False):
+    """One client's query, from its arrival until `request.done` is called."""
+
     request: _Request
     untried: list[_Destination]
     started_at: float
     deadline: float = 0.0
+    """When to try the next server or, after the last one, to give up."""
     attempts: list[_Attempt] = field(default_factory=list)
     failure: bytes | None = None
     """The last response with an rcode in `_FAILURE_RCODES`. It is returned if no better one arrives."""
 
 
 class _Attempt(Struct, eq=False):
+    """A lookup's exchange with one server. `unsent` and `unread` are buffers that only TCP needs."""
+
     lookup: _Lookup
     server: Server
     socket: socket.socket
@@ -163,9 +168,10 @@ class DnsForwarder:
     def receive(self, now: float) -> None:
         """Send and read as much as is possible now."""
         # Resolve all descriptors first: finishing one attempt may start another that reuses a descriptor.
-        for attempt in [self._by_descriptor[descriptor] for descriptor, _ in self._epoll.poll(0)]:
+        ready = [self._by_descriptor[descriptor] for descriptor, _ in self._epoll.poll(0)]
+        for attempt in ready:
             if attempt not in attempt.lookup.attempts:
-                continue
+                continue  # An earlier turn of this loop has closed it.
             try:
                 response = self._exchange(attempt)
             except BlockingIOError:
@@ -178,8 +184,10 @@ class DnsForwarder:
 
     def act(self, schedule: Schedule) -> None:
         """Fail over or time out the queries that are due, and start due health checks of split DNS servers."""
-        for lookup in [each for each in self._lookups if schedule.is_due(each.deadline)]:
-            self._demoted_until[lookup.attempts[-1].server] = schedule.now + DEMOTION_TIME
+        overdue = [each for each in self._lookups if schedule.is_due(each.deadline)]
+        for lookup in overdue:
+            newest = lookup.attempts[-1]
+            self._demoted_until[newest.server] = schedule.now + DEMOTION_TIME
             if lookup.untried:
                 self._ask_next(lookup, schedule.now)
             else:
@@ -208,12 +216,13 @@ class DnsForwarder:
             self._finish(lookup, lookup.failure)
 
     def _start_attempt(self, lookup: _Lookup, destination: _Destination) -> None:
-        """Raises `OSError`."""
+        """Open a socket to a server, and send the query (UDP) or begin to connect (TCP). Raises `OSError`."""
         tcp = lookup.request.tcp
         kind = socket.SOCK_STREAM if tcp else socket.SOCK_DGRAM
         family, *_, address = socket.getaddrinfo(*destination.server, type=kind, flags=socket.AI_NUMERICHOST)[0]
         sock = socket.socket(family, kind | socket.SOCK_NONBLOCK)
-        query_id = secrets.token_bytes(2)
+
+        query_id = secrets.token_bytes(2)  # The id is the first two bytes of a DNS message.
         message = query_id + lookup.request.raw[2:]
         try:
             _set_egress(sock, destination)
@@ -225,8 +234,11 @@ class DnsForwarder:
             if not is_connecting:
                 sock.close()
                 raise
+
+        # Over TCP, a message follows its length in two bytes (RFC 1035, 4.2.2).
         unsent = len(message).to_bytes(2) + message if tcp else b""
-        attempt = self._by_descriptor[sock.fileno()] = _Attempt(lookup, destination.server, sock, query_id, unsent)
+        attempt = _Attempt(lookup, destination.server, sock, query_id, unsent)
+        self._by_descriptor[sock.fileno()] = attempt
         lookup.attempts.append(attempt)
         self._epoll.register(sock, select.EPOLLOUT if tcp else select.EPOLLIN)
 
@@ -237,7 +249,8 @@ class DnsForwarder:
         if not attempt.lookup.request.tcp:
             return sock.recv(_MAX_MESSAGE)
         if attempt.unsent:
-            attempt.unsent = attempt.unsent[sock.send(attempt.unsent) :]
+            sent = sock.send(attempt.unsent)
+            attempt.unsent = attempt.unsent[sent:]
             self._epoll.modify(sock, select.EPOLLOUT if attempt.unsent else select.EPOLLIN)
             raise BlockingIOError
         data = sock.recv(_MAX_MESSAGE)
@@ -265,6 +278,7 @@ class DnsForwarder:
             self._finish(lookup, response)
 
     def _abandon_attempt(self, attempt: _Attempt, now: float) -> None:
+        """Close a failed attempt. Only the newest one causes a failover: an older one has its successor already."""
         lookup = attempt.lookup
         was_newest = attempt is lookup.attempts[-1]
         self._close(attempt)
@@ -297,7 +311,8 @@ def _needs_binding(destination: _Destination) -> bool:
     """With `prefers_routing`, the socket stays unbound if possible, so that exit routes apply. Raises `OSError`."""
     if not destination.prefers_routing:
         return True
-    routed = look_up(Packet(ip_address(destination.server[0].partition("%")[0]), port=0, mark=DIRECT_MARK))
+    host_without_scope = destination.server[0].partition("%")[0]
+    routed = look_up(Packet(ip_address(host_without_scope), port=0, mark=DIRECT_MARK))
     return routed.kind != "local" and routed.interface != destination.interface
 
 
