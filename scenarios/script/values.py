@@ -122,7 +122,9 @@ def name(text: str) -> str:
 def nearest_name(text: str) -> str:
     """The default name of a scenario, made from the name of its file."""
     slug = re.sub("[^a-z0-9]+", "-", text.lower()).strip("-")
-    return name((slug if slug[:1].isalpha() else f"script-{slug}")[:40].rstrip("-"))
+    if not slug[:1].isalpha():
+        slug = f"script-{slug}"
+    return name(slug[:40].rstrip("-"))
 
 
 def prefix(text: str) -> IPv6Network:

@@ -78,6 +78,8 @@ def _add_route(
 
 
 def _parameters(http: Http, arguments: type) -> Iterator[Parameter]:
+    """The signature of an endpoint. Each field of `arguments` goes into the path, the query or the body."""
+
     def parameter(name: str, annotation: Any, is_required: bool = True) -> Parameter:
         default = Parameter.empty if is_required else None
         return Parameter(name, Parameter.KEYWORD_ONLY, annotation=annotation, default=default)
@@ -87,7 +89,8 @@ def _parameters(http: Http, arguments: type) -> Iterator[Parameter]:
     in_body = []
     for name, field in fields_of(arguments).items():
         if f"{{{name}}}" in http.path:
-            yield parameter(name, Annotated[request_type(field.type), Path(**field_documentation(arguments, name))])
+            in_path = Path(**field_documentation(arguments, name))
+            yield parameter(name, Annotated[request_type(field.type), in_path])
         elif http.method in ("GET", "DELETE") or name in http.query:
             query = Query(alias=name, **field_documentation(arguments, name))
             yield parameter(name + _QUERY_SUFFIX, Annotated[request_type(field.type), query], field.is_required)

@@ -75,6 +75,7 @@ class SignIns:
         self._on_disk: _SavedState | None = self._state
         """None if the content of the file is not known."""
         self._is_damaged = False
+        """Whether the file could not be parsed. If so, a copy is kept before it is replaced."""
 
     def load(self) -> None:
         """Read the file. Raises `LocalError` (`sign-ins-unreadable`), in which case no browser is signed in."""
@@ -84,7 +85,8 @@ class SignIns:
         except FileNotFoundError:
             return
         except (OSError, ValueError, msgspec.DecodeError) as error:
-            self._on_disk, self._is_damaged = None, not isinstance(error, OSError)
+            self._on_disk = None
+            self._is_damaged = not isinstance(error, OSError)
             message = f"cannot load {self._file}, so no browser is signed in: {error}"
             raise LocalError("sign-ins-unreadable", message, "run `smeg-cli web` for a new link") from None
         self._on_disk = saved

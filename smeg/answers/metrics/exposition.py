@@ -69,7 +69,8 @@ def _sample_lines(family: Family, samples: Samples, label_values: tuple[str, ...
 
 
 def _histogram_lines(name: str, histogram: Histogram, labels: list[tuple[str, str]]) -> Iterator[str]:
-    for bound, cumulative in zip((*map(repr, histogram.bounds), "+Inf"), accumulate(histogram.counts), strict=True):
+    upper_bounds = [*map(repr, histogram.bounds), "+Inf"]
+    for bound, cumulative in zip(upper_bounds, accumulate(histogram.counts), strict=True):
         yield f"{name}_bucket{_label_set([*labels, ('le', bound)])} {cumulative}"
     yield f"{name}_sum{_label_set(labels)} {histogram.total!r}"
     yield f"{name}_count{_label_set(labels)} {sum(histogram.counts)}"

@@ -51,6 +51,7 @@ class DnsView:
 
     @property
     def services(self) -> NameServices:
+        """The latest report of each running actor through which names resolve here. None until it has sent one."""
         actors = self._actors - {"dns"} if self._avoids_resolved else self._actors
         return {each: self._records_by_actor.get(each) for each in ("hosts", "dns") if each in actors}
 

@@ -54,8 +54,13 @@ def _explicit_api_options() -> dict[str, Any]:
 def _api(settings: CliSettings) -> ApiClient:
     state_dir, _ = default_folders(os.geteuid() == 0, os.environ)
     default_file = state_folder(state_dir) / "api.token"
-    file = _explicit_api_options().get("token_file", API_TOKEN_FILE if api_service() else default_file)
-    return ApiClient(_explicit_api_options().get("port", API_PORT), file, settings.timeout_or(_TIMEOUT_SECONDS))
+    if api_service():
+        default_file = API_TOKEN_FILE
+
+    options = _explicit_api_options()
+    file = options.get("token_file", default_file)
+    port = options.get("port", API_PORT)
+    return ApiClient(port, file, settings.timeout_or(_TIMEOUT_SECONDS))
 
 
 @click.group(invoke_without_command=True, subcommand_metavar="[COMMAND]")
@@ -72,10 +77,14 @@ def web(settings: CliSettings, mesh: str | None) -> None:
         if mesh is not None:
             raise click.UsageError(f"`web {subcommand}` applies to all meshes, and takes no --mesh")
         return
+
+    if mesh is None:
+        mesh = _only_mesh(settings)
     # `converge` is a cheap way to resolve the mesh id. Do that first, so that no service is started for an unknown
     # mesh, or on a machine that is down.
-    mesh = settings.ask(CONVERGE({"mesh": _only_mesh(settings) if mesh is None else mesh}))["mesh"]["id"]
+    mesh = settings.ask(CONVERGE({"mesh": mesh}))["mesh"]["id"]
     require_kernel(settings.ask, "serving the web UI to other members")
+
     has_systemd = api_service() is not None
     if has_systemd and not _explicit_api_options():
         serve_api(settings)

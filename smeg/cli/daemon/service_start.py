@@ -38,9 +38,12 @@ def install(settings: CliSettings, api: bool) -> None:
     """
     result = ensure_running(settings)
     if api:
-        was_running = (manager := api_service()) is not None and manager.is_running
+        manager = api_service()
+        was_running = manager is not None and manager.is_running
         result["changed"] |= not was_running
-    settings.show({**result, "api": serve_api(settings)} if api else result, _show_installed)
+        settings.show({**result, "api": serve_api(settings)}, _show_installed)
+    else:
+        settings.show(result, _show_installed)
 
 
 @click.command()

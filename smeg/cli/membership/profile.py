@@ -50,7 +50,9 @@ def _how_to_rename(settings: CliSettings, old: str, extra: list[str]) -> str:
         return f"a device cannot be renamed: run {remove}, then `smeg-cli device add {new}` for a new file"
     if details["given_name"] is not None or details["member"] is None:
         return f"{old} is a DNS record: run `smeg-cli name add {new} TARGET`, then `smeg-cli name remove {old}`"
-    return f"run {command} {'here' if details['member']['self'] else 'on ' + details['member']['name']}"
+    member = details["member"]
+    where = "here" if member["self"] else f"on {member['name']}"
+    return f"run {command} {where}"
 
 
 def _show_renamed(result: Renamed) -> None:
