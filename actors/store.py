@@ -191,7 +191,8 @@ class StoreActor(Actor):
         return out
 
     def _damage_if_changed(self) -> list[Message]:
-        before, self._reported_damage = self._reported_damage, self.disk.damage
+        before = self._reported_damage
+        self._reported_damage = self.disk.damage
         return [m.DamageChanged(self._reported_damage)] if self._reported_damage != before else []
 
     def _save(self, mesh: str, request_id: int, write: Callable[[], None]) -> Iterable[Message]:
@@ -207,10 +208,13 @@ class StoreActor(Actor):
         self.disk.save_mesh(mesh)
 
     def _save_manifest(self, message: m.SaveManifest, now: float) -> Iterable[Message]:
-        self._pending_by_mesh.setdefault(message.mesh, _PendingWrite()).manifest = message.manifest
+        """If a command's reply comes with the manifest, write at once, and send the reply only if that has worked."""
+        pending = self._pending_by_mesh.setdefault(message.mesh, _PendingWrite())
+        pending.manifest = message.manifest
         if message.reply is None:
             self._write_soon(now)
             return []
+
         failures = self._write_pending(now)
         problem = next((failure.problem for failure in failures if failure.mesh == message.mesh), None)
         if problem is None:

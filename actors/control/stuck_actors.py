@@ -66,11 +66,15 @@ class StuckActors:
         self._check_at = schedule.now + CHECK_SECONDS
         before, self._progress = self._progress, {}
         for slot, address in actors.items():
-            if (current := address.current_message) is not None:
-                key = slot, address.actor_id, current.number
-                if key in before:
-                    before[key].update(current)
-                self._progress[key] = before.get(key) or _Progress(current, current)
+            current = address.current_message
+            if current is None:
+                continue
+            key = slot, address.actor_id, current.number
+            if key in before:
+                before[key].update(current)
+                self._progress[key] = before[key]
+            else:
+                self._progress[key] = _Progress(first=current, last=current)
         self.found = [
             f"the actor {short_name(slot)} is stuck in the message {each.last.message}: {each.symptom}"
             for (slot, _, _), each in self._progress.items()

@@ -157,7 +157,8 @@ def _add_device(context: CommandContext, arguments: AddDeviceRequest) -> list[Me
 def _change_dns_records(context: CommandContext, arguments: InMesh) -> list[Message]:
     config = context.factory.config
     zones = tuple(mesh_zones(config, context.meshes.names()))
-    return replace(context, request=replace(context.request, dns_zone=config.dns_zone, mesh_zones=zones)).to_mesh()
+    request = replace(context.request, dns_zone=config.dns_zone, mesh_zones=zones)
+    return replace(context, request=request).to_mesh()
 
 
 @handles(names.ACCEPT_DOMAIN)

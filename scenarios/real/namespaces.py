@@ -51,7 +51,9 @@ class Namespaces:
             if not ready or output.readline() != b"ready\n":
                 self._process.kill()
                 self.close()
-                raise _creation_error(errors.read().decode(errors="replace").strip() if ready else "it takes too long")
+                if not ready:
+                    raise _creation_error("it takes too long")
+                raise _creation_error(errors.read().decode(errors="replace").strip())
         pid = child_of(self._process)
         if pid is None:
             self.close()

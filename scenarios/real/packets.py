@@ -127,10 +127,12 @@ class RealPackets:
             self._reactor.run(self.timeout / TRIES, lambda: all(trace.is_done for trace in traces))
             if all(trace.is_done for trace in traces):
                 break
+
         # Traceroute probes expire by design, so up to that many expired packets do not indicate a loop.
         probes = sum(trace.sent for trace in traces)
         for name, host in self._hosts.items():
-            self._expired[name] = self._expired.get(name, 0) + min(probes, host.hop_limit_drops() - before[name])
+            newly_expired = host.hop_limit_drops() - before[name]
+            self._expired[name] = self._expired.get(name, 0) + min(probes, newly_expired)
         return [self._path_of(sender, trace) for (sender, _), trace in zip(targets, traces, strict=True)]
 
     def _path_of(self, sender: str, trace: _Trace) -> PacketPath:

@@ -51,4 +51,5 @@ class RunData:
         other = self._actions[later.index]
         if isinstance(action, a.Pause) and isinstance(other, a.Kill | a.PowerOff):
             return True
-        return action.is_ended_by(other) or (isinstance(action, LastingFault) and type(other) is type(action))
+        is_replaced = isinstance(action, LastingFault) and type(other) is type(action)
+        return action.is_ended_by(other) or is_replaced

@@ -57,7 +57,7 @@ class DaemonView:
 
 
 def most_followed_leader(views: Iterable[DaemonView | None]) -> tuple[str | None, int]:
-    """The leader that most daemons follow, and the number of its followers."""
+    """The leader that most daemons follow, and the number of its followers. The first name wins a tie."""
     votes = Counter(view.leader for view in views if view is not None and view.leader is not None)
     return min(votes.items(), key=lambda each: (-each[1], each[0]), default=(None, 0))
 
