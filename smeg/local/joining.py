@@ -80,7 +80,9 @@ class _Serials:
             self._above_removal = removal.serial + 1
 
     def take_next(self) -> int | None:
-        serial, self._above_removal = self._above_removal, None
+        """The serial just above a known removal, or else the next guess. None if all guesses are used up."""
+        serial = self._above_removal
+        self._above_removal = None
         return serial if serial is not None else next(self._guesses, None)
 
 
@@ -97,9 +99,13 @@ class JoinHandshake:
         self._attempts = ContactAttempts(token, now)
         self._search = BootstrapSearch(token, x25519_public(keys.curve), verifier, now)
         lifetime_seconds = token.invite.term
-        self._grant = replace(grant, expires=min(grant.expires, wall + lifetime_seconds)) if lifetime_seconds else grant
+        if lifetime_seconds:
+            grant = replace(grant, expires=min(grant.expires, wall + lifetime_seconds))
+        self._grant = grant
         self._serials = _Serials(wall)
         self.certificate = self._new_certificate()
+
+        # What the contacts have sent so far.
         self._received_certificates: dict[bytes, Certificate] = {}
         self._rules: list[bytes] = []
         self._earlier_counter = 0
@@ -118,7 +124,9 @@ class JoinHandshake:
     def poll(self, schedule: Schedule) -> list[Message]:
         if self.result is not None or self.problem is not None:
             return []
-        out = self._send_request(self._attempts.contact, schedule.now) if self._attempts.poll_send(schedule) else []
+        out: list[Message] = []
+        if self._attempts.poll_send(schedule):
+            out = self._send_request(self._attempts.contact, schedule.now)
         if self._attempts.exhausted:
             self.problem = self._attempts.why_exhausted(self._search.failures)
             return []
@@ -158,12 +166,15 @@ class JoinHandshake:
 
     def receive(self, message: m.Received, now: float) -> None:
         """Handle the response of a contact. Raises `RemoteError` if it is malformed."""
-        if self._search.is_candidate(message.curve) and (found := self._search.receive(message)) is not None:
-            self._attempts.add_discovered(found, now)
+        if self._search.is_candidate(message.curve):
+            found = self._search.receive(message)
+            if found is not None:
+                self._attempts.add_discovered(found, now)
+
         if not self._is_waiting_for(message.curve):
             return
         kind, items = unpack(message.payload)
-        if kind is PayloadKind.REFUSED and len(items) == 3:
+        if kind is PayloadKind.REFUSED and len(items) == 3:  # The code, the message and the hint.
             self._handle_refusal(Problem(*map(sanitise_text, items)), now)
         elif kind is PayloadKind.ADMITTED:
             for raw in items:

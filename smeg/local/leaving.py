@@ -38,6 +38,8 @@ EXTRA_RECIPIENTS = 4
 
 
 class LeaveCommands:
+    """The commands, and the two timers of a leave: the wait for offers before it, and the time to spread after it."""
+
     def __init__(self, context: MeshContext, renewer: CertificateRenewer) -> None:
         self._context = context
         self._renewer = renewer
@@ -98,7 +100,8 @@ class LeaveCommands:
         return Change(response={"losses": [problem_row(problem) for problem in losses]})
 
     def _lost_offers(self) -> list[Problem]:
-        if not (members := self._renewer.members_with_old_permissions()):
+        members = self._renewer.members_with_old_permissions()
+        if not members:
             return []
         names = ", ".join(sorted(member.record.name for member in members))
         message = f"the changed permissions of {names} are not in force yet, and the change is lost if this node leaves"
@@ -117,18 +120,24 @@ def _removal_target(directory: MemberDirectory, authority: Authority, name: str)
 
 def _losses(directory: MemberDirectory, authority: Authority, target: Member | None) -> list[Problem]:
     """The warnings if the mesh would lose its last admin or its root key with `target`."""
-    if target is None or all(key == target.key for key in directory.all_members()):
+    if target is None:
         return []
+    is_last_member = all(key == target.key for key in directory.all_members())
+    if is_last_member:
+        return []
+
     name = target.record.name
     mesh = directory.mesh_name
     losses = []
     if directory.admin_nodes() == [target.key]:
         message = f"{name} is the only admin of {mesh}: nobody could invite or evict any more"
         losses.append(Problem("last-admin", message, f"make another first: `smeg-cli admin add {mesh} NODE`"))
-    if target.key == directory.own and authority.has_root():
+
+    is_this_node = target.key == directory.own
+    if is_this_node and authority.has_root():
         message = f"the root key of {mesh} is on this node; if it is nowhere else, nobody can ever add an admin again"
         losses.append(Problem("root-key-here", message, f"save it first: `smeg-cli root export {mesh} FILE`"))
-    elif target.key != directory.own and not authority.has_root() and directory.founder() == target.key:
+    elif not is_this_node and not authority.has_root() and directory.founder() == target.key:
         message = f"{mesh} was created on {name}; if its root key is only there, nobody can ever add an admin again"
         hint = f"save it first: run `smeg-cli root export {mesh} FILE` on {name}"
         losses.append(Problem("root-key-there", message, hint))

@@ -1,5 +1,7 @@
 """Resolves a name, alias, id prefix or mesh address to a node, a device or an owner, for other commands and `identify`.
-Commands can name everything in the inventory of access, but what `members` omits never shadows what it shows."""
+
+The *inventory* lists every node and device with access, or that could regain it. Commands can name all, but one that
+`smeg-cli members` omits never shadows one that it shows. An *owner* is the person to whom a machine belongs."""
 
 from __future__ import annotations
 
@@ -87,6 +89,7 @@ def identify(context: MeshContext, arguments: IdentifyRequest) -> Change[IdPrefi
     inventory = context.inventory
     text = arguments["node"]
     node = find_node_or_device(context, text) if arguments.get("devices") else find_node(directory, text)
+
     if isinstance(node, FoundDevice) or node == directory.own or _has_name(inventory, node, text):
         return Change(response={"by_prefix": None})
     entry = inventory.nodes.get(node)
@@ -104,8 +107,10 @@ def member_at(context: MeshContext, text: str) -> Member | None:
         address = ip_address(text)
     except ValueError:
         return None
-    members = context.directory.all_members().values()
-    return next((each for each in members if address in (each.address, context.facts.shown_ipv4(each.key))), None)
+    for member in context.directory.all_members().values():
+        if address in (member.address, context.facts.shown_ipv4(member.key)):
+            return member
+    return None
 
 
 def as_member(directory: MemberDirectory, text: str, node: NodeKey) -> Member:
@@ -132,6 +137,7 @@ def _not_a_member(directory: MemberDirectory, text: str, former: str, names: Ite
 
 def _named_nodes(directory: MemberDirectory, inventory: Inventory) -> Iterable[Candidate[NodeKey]]:
     """Each known node and admin key once. Those that the inventory lacks have only an id."""
+    # A later candidate replaces an earlier one for the same key.
     in_order = (
         *(Candidate(key, node_id(key), (), LAST_RANK) for key in directory.all_known_nodes()),
         *(Candidate(admin.key, node_id(admin.key), (), State.FORGOTTEN.rank) for admin in directory.admins),
@@ -146,7 +152,8 @@ def _has_name(inventory: Inventory, node: NodeKey, text: str) -> bool:
 
 def _check_not_stale(directory: MemberDirectory, inventory: Inventory, text: str, found: Collection[_Match]) -> None:
     """Refuse a former member's name, which may linger in a script, as an id prefix of another node."""
-    if not found or not 0 < len(text) < SHORT_ID_LENGTH:
+    is_short = 0 < len(text) < SHORT_ID_LENGTH
+    if not found or not is_short:
         return
     is_name = any(isinstance(each, _DeviceAddress) or _has_name(inventory, each, text) for each in found)
     if not is_name and canonical(text) in directory.former_names():
@@ -161,8 +168,11 @@ def _check_unique(
     found: Collection[_Match],
     devices: Iterable[Candidate[_Match]] = (),
 ) -> None:
+    """Raises `LocalError` unless exactly one match was `found`."""
     if not found:
-        names = (name for each in (*inventory.node_candidates(), *devices) if not each.rank for name in each.names)
+        candidates = (*inventory.node_candidates(), *devices)
+        best_ranked = (each for each in candidates if each.rank == 0)
+        names = (name for each in best_ranked for name in each.names)
         raise _not_a_member(directory, text, former=text, names=names)
     if len(found) > 1:
         raise ambiguous_name_error(text, [_describe(directory, inventory, each) for each in found])
@@ -181,24 +191,28 @@ def _describe(directory: MemberDirectory, inventory: Inventory, found: _Match) -
 def resolved_tags(context: MeshContext, arguments: Mapping[str, Any]) -> frozenset[str]:
     """The `tags` of a request, and those of its `owner`, who may have signed in. Raises `LocalError`.
 
-    People choose their names at a provider, so only her id can give such a person a machine."""
-    found = requested_tags(arguments)
-    if not (text := arguments.get("owner")):
-        return found
+    A person who signs in chooses her own name at the identity provider. So only her id can give her a machine."""
+    tags = requested_tags(arguments)
+    text = arguments.get("owner")
+    if not text:
+        return tags
+
     id_ = owners.owner_tag(text)
-    known = dict(sorted(context.inventory.owners(context.wall())))
-    namesakes = [each for each, name in known.items() if owners.NAMED + name == id_]
+    names_by_id = dict(sorted(context.inventory.owners(context.wall())))
+    namesakes = [each for each, name in names_by_id.items() if owners.NAMED + name == id_]
     if arguments.get("revoke"):
-        return found if owners.is_owner_id(text) else found.union(namesakes)
+        return tags if owners.is_owner_id(text) else tags.union(namesakes)
+
     if id_.startswith(owners.SIGNED_IN):
-        if id_ not in known:
+        if id_ not in names_by_id:
             raise LocalError("unknown-owner", f"no owner has the id {id_}", "give the person's name to see the id")
-        return parse_tags([*found, owners.NAME + known[id_]])
-    if namesakes and id_ not in known:
-        message = f"{known[namesakes[0]]} is the name of a person who has signed in"
+        return parse_tags([*tags, owners.NAME + names_by_id[id_]])
+
+    if namesakes and id_ not in names_by_id:
+        message = f"{names_by_id[namesakes[0]]} is the name of a person who has signed in"
         hint = f"for that person, give --owner {' or '.join(namesakes)}; for somebody else, choose another name"
         raise LocalError("ambiguous-owner", message, f"{hint}; {owners.WHO_IS_WHO}")
-    return found
+    return tags
 
 
 def tags_for_new_machine(context: MeshContext, arguments: Mapping[str, Any]) -> NewTags:
@@ -212,7 +226,8 @@ def tags_for_new_machine(context: MeshContext, arguments: Mapping[str, Any]) -> 
 
 
 def _has_own_use_for_guest_tag(context: MeshContext) -> bool:
-    """Under such rules, which may be from before 1.9.0, the tag would only give a machine more access."""
+    """Whether the access rules use `tag:guest`, but not `non-guests`. Under such rules, which may be from before 1.9.0,
+    the tag would only give a machine more access."""
     names = set(rules_of(context.facts.settings.rules.setting).used_names)
     return f"tag:{GUEST}" in names and NON_GUESTS not in names
 
@@ -230,6 +245,7 @@ def _is_guest_owner(context: MeshContext, owner: str) -> bool:
 
 
 def _is_guest(inventory: Inventory, entry: Entry) -> bool:
+    """Whether a machine has the tag `guest`, or is a device whose peer has it."""
     if GUEST in inventory.tags_of(entry):
         return True
     peer = inventory.nodes.get(entry.peer) if isinstance(entry, DeviceEntry) else None

@@ -29,13 +29,16 @@ def join_again(
     publisher = context.publisher
     arguments = request.arguments
     token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
+
     held = publisher.certified.grant
     grant = token.invite.grant
     requested = grant if grant.role is held.role else role.wanted_grant(grant)  # A client does not ask to be a peer.
     _check_same_permissions(stored.name, held, requested)
+
     out = introduce(stored, publisher.record, token.contacts)  # Sends them this node's record, and requests all others.
     if token.contacts and token.contacts[0].found is not None:
         out += contacts.add(token.contacts[0])
+
     response: JoinedMesh = {
         "mesh": {"name": stored.name, "id": stored.id},
         "address": str(publisher.address),
@@ -43,6 +46,7 @@ def join_again(
         "already": True,
         "changed": False,
     }
+
     member = context.directory.members.get(context.directory.own)
     # The tags and the expiry in an expired token no longer matter.
     if member is not None and token.invite.deadline >= context.wall():
@@ -63,10 +67,19 @@ def join_again(
 
 def _check_same_permissions(mesh: str, current: Grant, offered: Grant) -> None:
     """Raise `LocalError` (`already-joined`) if a token would extend this node's permissions, which needs a new join."""
-    new = [str(unmapped(prefix)) for prefix in offered.prefixes if not any(map(prefix.subnet_of, current.prefixes))]
-    changes = [f"become a {offered.role.value}"] if offered.role is not current.role else []
-    changes += [f"advertise {' '.join(new)}"] if new else []
-    changes += ["be an exit node"] if offered.exit and not current.exit else []
+    new_prefixes = []
+    for prefix in offered.prefixes:
+        is_allowed = any(prefix.subnet_of(allowed) for allowed in current.prefixes)
+        if not is_allowed:
+            new_prefixes.append(str(unmapped(prefix)))
+
+    changes = []
+    if offered.role is not current.role:
+        changes.append(f"become a {offered.role.value}")
+    if new_prefixes:
+        changes.append(f"advertise {' '.join(new_prefixes)}")
+    if offered.exit and not current.exit:
+        changes.append("be an exit node")
     if changes:
         message = f"this node is already in mesh {mesh}, and cannot {' or '.join(changes)} by joining again"
         raise LocalError("already-joined", message, f"an admin can allow it: `smeg-cli grant {mesh} NODE`")

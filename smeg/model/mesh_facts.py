@@ -3,6 +3,9 @@
 The Membership actor publishes a new `MeshFacts` after each change or expiry. All actors of a node share that object,
 and each property is computed lazily, once. Properties depend only on the immutable fields, so concurrent threads get
 equal results. Results must not be mutated.
+
+An *annex* is a labelled document in which a member publishes further data. A *listing* is a device together with a peer
+that lists it. A *tenure* ranks permanent machines above temporary ones in a conflict (`precedence.py`).
 """
 
 from __future__ import annotations
@@ -72,7 +75,8 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def numbers(self) -> HostNumbers:
         """The host numbers (offsets in `network`) that nodes have published. Those in `kept` have lost no conflict."""
-        numbers = self._number_cache.numbers = self._number_cache.numbers.after(self.members, self.annexes)
+        numbers = self._number_cache.numbers.after(self.members, self.annexes)
+        self._number_cache.numbers = numbers
         return numbers
 
     @property
@@ -81,7 +85,8 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         return self.numbers.kept if self.has_ipv4_for_all else {}
 
     def shown_ipv4(self, member: NodeKey) -> IPv4Address | None:
-        return self.network[number] if (number := self.shown_host_numbers.get(member)) else None
+        number = self.shown_host_numbers.get(member)
+        return self.network[number] if number else None
 
     @cached_property
     def shares(self) -> Mapping[NodeKey, tuple[Share, ...]]:
@@ -90,20 +95,28 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     def sites_of(self, host: NodeKey | SubnetHost) -> list[str]:
         """The site (named location) of a host in a shared subnet, or the sites at which a member shares subnets."""
-        return [host.site] if isinstance(host, SubnetHost) else [each.site for each in self.shares.get(host, ())]
+        if isinstance(host, SubnetHost):
+            return [host.site]
+        return [each.site for each in self.shares.get(host, ())]
 
     @cached_property
     def ranges(self) -> Mapping[Share, IPv4Network]:
         """For each shared subnet, its *range*: the addresses for its 1:1 NAT, unless another site has won them."""
         holders = range_holders(self.shares)
-        all_shares = (share for of_member in self.shares.values() for share in of_member)
-        return {share: found for share in all_shares if (found := held_range(self.network, share, holders))}
+        ranges: dict[Share, IPv4Network] = {}
+        for of_member in self.shares.values():
+            for share in of_member:
+                if found := held_range(self.network, share, holders):
+                    ranges[share] = found
+        return ranges
 
     @cached_property
     def sites(self) -> Sites:
+        """The ranges of the shared subnets by location, and the addresses of the services."""
         with_range = (share for of_member in self.shares.values() for share in of_member if share in self.ranges)
         permanent_last = sorted(with_range, key=lambda share: -share.tenure)  # The last range of a location wins.
         ranges = {share.location: self.ranges[share] for share in permanent_last}
+
         # A service keeps its address without a healthy provider, because nginx does not start if a name is unknown.
         held = set(ranges.values())
         for service in self.settings.service_addresses.values():
@@ -125,11 +138,11 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def listings(self) -> Mapping[bytes, list[Listing]]:
         """By key, the valid devices and the peers that list them. A device is disabled once its limit has ended."""
-        return {
-            key: [(peer, self.settings.disabled_past_end(device, self.wall)) for peer, device in listings]
-            for key, listings in self.listings_with_evicted.items()
-            if key not in self.evicted_devices
-        }
+        valid: dict[bytes, list[Listing]] = {}
+        for key, listings in self.listings_with_evicted.items():
+            if key not in self.evicted_devices:
+                valid[key] = [(peer, self.settings.disabled_past_end(device, self.wall)) for peer, device in listings]
+        return valid
 
     @cached_property
     def devices(self) -> Mapping[IPv6Address, Listing]:
@@ -145,6 +158,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         return {address: self.tenure_of_device(*listing) for address, listing in self.devices.items()}
 
     def tenure_of_device(self, peer: NodeKey, device: device_list.Device) -> Tenure:
+        """The weaker (higher) of the device's own tenure and that of its primary peer."""
         has_expiry = device.expires < device_list.NEVER or self.settings.limit_of_device(device).ends is not None
         own = Tenure.TEMPORARY_DEVICE if has_expiry else Tenure.PERMANENT
         return max(own, tenure_of(self.members[device.primary_peer or peer]))
@@ -155,11 +169,17 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         device, of the admin's certificate in an eviction, or of a member's former address."""
         device_expiries = [device.expires for device in device_list.listed_by_anybody(self.annexes)]
         device_expiries += [limit.ends for limit in self.settings.device_limits.values() if limit.ends is not None]
+
         eviction_annexes = annexes_with_label(self.annexes, evictions.LABEL)
-        bodies = (annex.body for node, annex in eviction_annexes.items() if node in self.members)
-        admin_expiries = [expires for _, expires in (evictions.read_evictions(self.mesh, body) for body in bodies)]
+        admin_expiries: list[float] = []
+        for node, annex in eviction_annexes.items():
+            if node in self.members:
+                _, expires = evictions.read_evictions(self.mesh, annex.body)
+                admin_expiries.append(expires)
+
         former_keys = (self.members[key].certified.former for key in self.members.rekeyed)
         address_expiries = [former.until for former in former_keys if former is not None]
+
         expiries = [*device_expiries, *admin_expiries, *address_expiries]
         past = (each for each in expiries if each <= self.wall)
         future = (each for each in expiries if self.wall < each < device_list.NEVER)

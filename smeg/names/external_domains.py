@@ -16,6 +16,8 @@ from smeg.model.settings.dns_records import DnsRecord, DnsRecords
 
 
 class ExternalDomains:
+    """The domains that this host has accepted, and the DNS records that each mesh has in them."""
+
     def __init__(self) -> None:
         self.accepted: Mapping[str, str] = {}
         """The id of the mesh for each accepted domain."""
@@ -32,7 +34,8 @@ class ExternalDomains:
                 self.accepted = domains
                 return True
             case m.FactsChanged(mesh, facts):
-                self._members[mesh], self._endpoints = message.members.members, None
+                self._members[mesh] = message.members.members
+                self._endpoints = None
                 before = self.dns_records.get(mesh)
                 self.dns_records[mesh] = facts.settings.dns_records
                 return before is None or before.by_key != self.dns_records[mesh].by_key
@@ -50,8 +53,12 @@ class ExternalDomains:
     def find(self, name: str) -> DnsRecord | None:
         """The DNS record that covers `name`, in the mesh of `mesh_of`."""
         mesh = self.mesh_of(name)
-        found = self.dns_records[mesh].covering(f"{name}.") if mesh is not None and mesh in self.dns_records else None
-        return None if found is None or self.is_endpoint(name) else found
+        if mesh is None or mesh not in self.dns_records:
+            return None
+        record = self.dns_records[mesh].covering(f"{name}.")
+        if record is None or self.is_endpoint(name):
+            return None
+        return record
 
     def is_endpoint(self, name: str) -> bool:
         if self._endpoints is None:
@@ -69,11 +76,14 @@ class ExternalDomains:
         return specific if len(specific) <= MAX_DOMAINS else outermost(accepted)
 
     def _accepted_domains_of(self, mesh: str, record: DnsRecord) -> Iterator[str]:
-        """A record's `base` is its name without `*.`. Unless it `is_exact`, it also covers the names below that."""
+        """The domains in which this host uses a record. Its `base` is its name without `*.`. Unless it `is_exact`, it
+        also covers the names below that."""
         if self.mesh_of(record.base) == mesh:
             yield record.base
         elif not record.is_exact:
-            yield from (each for each, owner in self.accepted.items() if owner == mesh and is_within(each, record.base))
+            for domain, its_mesh in self.accepted.items():
+                if its_mesh == mesh and is_within(domain, record.base):
+                    yield domain
 
 
 def endpoint_names(meshes: Iterable[Members]) -> frozenset[str]:

@@ -86,6 +86,8 @@ class DeviceIndex:
 
 
 class MeshNames:
+    """The index of one mesh's labels. It is updated incrementally as members change."""
+
     def __init__(self) -> None:
         self.members = Members()
         self.devices = DeviceIndex()
@@ -111,7 +113,8 @@ class MeshNames:
 
     def set_pruned(self, pruned: frozenset[NodeKey]) -> bool:
         """Set the members that count as dead. Returns whether anything has changed."""
-        before, self._pruned = self._pruned, pruned
+        before = self._pruned
+        self._pruned = pruned
         return pruned != before
 
     def members_named(self, label: str) -> tuple[NodeKey, ...]:
@@ -120,7 +123,10 @@ class MeshNames:
             return (key,)
         if label in self.dns_records:
             target = self.dns_records[label].target
-            return (target,) if not isinstance(target, SubnetHost) and target in self.members else ()
+            if isinstance(target, SubnetHost) or target not in self.members:
+                return ()
+            return (target,)
+
         contenders = self.contenders(label)
         if with_alias := contenders.intersection(self._aliases.get(label, ())):
             return (alias_holder(self.members, with_alias, self._pruned),)
@@ -141,9 +147,12 @@ class MeshNames:
         """The labels that several machines claim, unless an admin's record decides."""
         shared_names = (label for label, keys in self._names.items() if len(keys) > 1)
         labels = set(chain(shared_names, self._aliases, self.devices.labels())) - self.dns_records.keys()
-        return sorted(
-            each for each in labels if len(self.claimants(each)) + len(self.devices.addresses_named(each)) > 1
-        )
+        contested = []
+        for label in labels:
+            machine_count = len(self.claimants(label)) + len(self.devices.addresses_named(label))
+            if machine_count > 1:
+                contested.append(label)
+        return sorted(contested)
 
     def is_dead(self, key: NodeKey) -> bool:
         return key in self._pruned
@@ -172,15 +181,20 @@ class MeshNames:
 
     def _sole_holder(self, name: str) -> NodeKey | None:
         """The member that had a name first, if the name resolves to it alone."""
-        keepers = name_keepers(self.members, self.contenders(name).intersection(self._names.get(name, ())))
-        return keepers[0] if len(keepers) == 1 and self.members_named(name) == (keepers[0],) else None
+        with_name = self.contenders(name).intersection(self._names.get(name, ()))
+        earliest_holders = name_keepers(self.members, with_name)
+        if len(earliest_holders) != 1:
+            return None
+        holder = earliest_holders[0]
+        return holder if self.members_named(name) == (holder,) else None
 
     def devices_named(self, label: str) -> tuple[IPv6Address, ...]:
         """The devices to which a label resolves, if it resolves to no member."""
         if self.members_named(label) or label in self.dns_records:
             return ()
         found = self.devices.addresses_named(label)
-        return tuple(found[peer] for peer in self._prefer_alive(self.devices.contenders(label))[:MAX_MEMBERS])
+        peers = self._prefer_alive(self.devices.contenders(label))
+        return tuple(found[peer] for peer in peers[:MAX_MEMBERS])
 
     def devices_of(self, label: str, peers: Collection[NodeKey]) -> tuple[IPv6Address, ...]:
         found = self.devices.addresses_named(label)
@@ -208,7 +222,11 @@ class MeshNames:
         records. The order matters, because a reverse lookup in the hosts file finds the first label of an address."""
         aliases = self._aliases.keys()
         records = self.dns_records.keys()
-        groups = aliases - records, self._names.keys() - aliases - records, records & aliases, records - aliases
+        plain_aliases = aliases - records
+        plain_names = self._names.keys() - aliases - records
+        overriding_records = records & aliases
+        other_records = records - aliases
+        groups = (plain_aliases, plain_names, overriding_records, other_records)
         return [label for group in groups for label in sorted(group)]
 
     def _prefer_alive(self, keys: Collection[NodeKey]) -> tuple[NodeKey, ...]:

@@ -20,6 +20,8 @@ from smeg.names.index import MeshNames
 
 
 class NamedMesh:
+    """One mesh as the DNS zone sees it: its latest state and routes, and the index of its labels."""
+
     def __init__(self, mesh_id: str, for_devices: bool = False) -> None:
         """With `for_devices`, even this node's own subnets get mapped addresses, because devices are outside them."""
         self.id = mesh_id
@@ -34,7 +36,8 @@ class NamedMesh:
 
     def set_facts(self, facts: MeshFacts) -> bool:
         """Replace the mesh's state. Returns whether members, devices or addresses have changed."""
-        before, self.facts = self.facts, facts
+        before = self.facts
+        self.facts = facts
         self.index.dns_records = self.dns_records.labels
         changed = self.index.set_members(facts.members)
         changed |= self.index.devices.replace_all(facts.devices, facts.device_tenures)
@@ -56,7 +59,9 @@ class NamedMesh:
         return (ipv6,) if ipv4 is None else (ipv6, ipv4.ip)
 
     def member_addresses(self, keys: tuple[NodeKey, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
-        return (*(self.index.members[key].address for key in keys), *filter(None, map(self.facts.shown_ipv4, keys)))
+        ipv6 = (self.index.members[key].address for key in keys)
+        ipv4 = filter(None, map(self.facts.shown_ipv4, keys))
+        return (*ipv6, *ipv4)
 
     def device_addresses(self, devices: tuple[IPv6Address, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
         return (*devices, *filter(None, map(self.facts.device_ipv4.get, devices)))
@@ -84,11 +89,15 @@ class NamedMesh:
             return (self.index.canonical(key),)
         if isinstance(address, IPv6Address):
             return self.index.device_labels(address)
-        return next((self.labels_at(device) for device, ipv4 in self.facts.device_ipv4.items() if ipv4 == address), ())
+        for device, ipv4 in self.facts.device_ipv4.items():
+            if ipv4 == address:
+                return self.labels_at(device)
+        return ()
 
     def _member_at(self, address: IPv4Address) -> NodeKey | None:
         """Several members may claim a host number, the offset in the mesh's IPv4 network. DNS shows one at most."""
-        claimants = self.facts.numbers.publishers.get(int(address) - int(self.facts.network.network_address), ())
+        host_number = int(address) - int(self.facts.network.network_address)
+        claimants = self.facts.numbers.publishers.get(host_number, ())
         return next((key for key in claimants if key in self.facts.shown_host_numbers), None)
 
     def addresses_of(self, target: NodeKey | SubnetHost) -> tuple[IPv4Address | IPv6Address, ...]:
@@ -137,7 +146,8 @@ class NamedMesh:
         not matter which of the domain's servers has answered."""
         server_sites = (site for each in domain.servers for site in self.facts.sites_of(each.host))
         sites = [domain.forwarding.site] if domain.forwarding.site else server_sites
-        for host in (SubnetHost(site, address) for site in sites):
+        for site in sites:
+            host = SubnetHost(site, address)
             if self.is_reached_directly(host):
                 return address
             if (translated := self.facts.sites.mapped_address(host)) is not None:

@@ -18,7 +18,9 @@ FIRST_RETRY = 4.0
 """Seconds from the first failure until the next lookup. Each further wait is four times as long."""
 LONGEST_RETRY = 24 * 3600.0
 FAILURE_THRESHOLD = 2
+"""The number of failed lookups in a row after which the failure is reported."""
 TIMEOUT_THRESHOLD = 3
+"""That number if the last lookup has timed out. Unlike an answer, a timeout says nothing about the cause."""
 RANDOM_BYTES = 3
 """The length of the random suffix of a test label, which is written in hexadecimal."""
 _MAX_DOMAIN_LENGTH = MAX_LENGTH - len(f"{CHECK_LABEL_PREFIX}.") - 2 * RANDOM_BYTES
@@ -36,6 +38,8 @@ class _DomainState(Struct):
 
 
 class ResolverChecks:
+    """The retry schedule and the latest result of each domain. The caller does the lookups."""
+
     def __init__(self) -> None:
         self._domains: dict[str, _DomainState] = {}
         self.results: dict[str, CheckResult] = {}
@@ -51,30 +55,49 @@ class ResolverChecks:
         self._domains = {domain: _DomainState(now) for domain in self._domains}
 
     def next_lookup(self) -> tuple[float, str] | None:
+        """The time and the domain of the earliest pending lookup. None if all have succeeded."""
         waiting = [(state.due_at, domain) for domain, state in self._domains.items() if state.due_at is not None]
         return min(waiting, default=None)
 
     def record(self, domain: str, result: CheckResult, now: float) -> None:
-        if (state := self._domains.get(domain)) is None:
+        """Note the result of a lookup, and schedule a retry if it has failed."""
+        state = self._domains.get(domain)
+        if state is None:
             return
         if result is CheckResult.FOUND:
             self._domains[domain] = _DomainState(due_at=None)
             self.results[domain] = result
             return
-        state.due_at = now + min(FIRST_RETRY * 4 ** min(state.failures, _MAX_EXPONENT), LONGEST_RETRY)
-        state.failures, state.failed_at = state.failures + 1, now
-        if state.failures >= (TIMEOUT_THRESHOLD if result is CheckResult.NO_ANSWER else FAILURE_THRESHOLD):
+
+        wait = _backoff(factor=4, attempts=state.failures)
+        state.due_at = now + min(wait, LONGEST_RETRY)
+        state.failures += 1
+        state.failed_at = now
+
+        failures_to_report = TIMEOUT_THRESHOLD if result is CheckResult.NO_ANSWER else FAILURE_THRESHOLD
+        if state.failures >= failures_to_report:
             self.results[domain] = result
 
     def note_query(self, name: str) -> None:
         """Bring the next check forward, because a query for this name has reached the daemon, and so the resolver may
         have been fixed. Clients may also query the daemon directly all day, so this shorter wait doubles too."""
         domain = closest(name, self.results)
-        if domain is not None and self.results[domain] in (CheckResult.NOT_ASKED, CheckResult.NO_ANSWER):
-            state = self._domains[domain]
-            earlier = state.failed_at + FIRST_RETRY * 2 ** min(state.early_lookups, _MAX_EXPONENT)
-            if state.due_at is not None and earlier < state.due_at:
-                state.due_at, state.early_lookups = earlier, state.early_lookups + 1
+        if domain is None:
+            return
+        if self.results[domain] not in (CheckResult.NOT_ASKED, CheckResult.NO_ANSWER):
+            return
+
+        state = self._domains[domain]
+        earlier = state.failed_at + _backoff(factor=2, attempts=state.early_lookups)
+        if state.due_at is not None and earlier < state.due_at:
+            state.due_at = earlier
+            state.early_lookups += 1
+
+
+def _backoff(factor: float, attempts: int) -> float:
+    """Seconds to wait: `FIRST_RETRY`, multiplied by `factor` for each earlier attempt."""
+    exponent = min(attempts, _MAX_EXPONENT)
+    return FIRST_RETRY * factor**exponent
 
 
 def hosts_file_failure(sources: Collection[str]) -> CheckResult:

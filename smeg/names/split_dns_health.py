@@ -53,7 +53,7 @@ class Suspect(Struct, eq=False):
 
 
 class SplitDnsHealth:
-    """Times are monotonic seconds."""
+    """The suspected servers, and when to probe each. Times are monotonic seconds."""
 
     def __init__(self) -> None:
         self._suspects: dict[tuple[str, DnsRecord, DnsServer], Suspect] = {}
@@ -62,8 +62,11 @@ class SplitDnsHealth:
         self._suspects.clear()
 
     def query_unanswered(self, query: ToSplitDns, server: DnsServer, now: float) -> None:
-        suspect = Suspect(query.mesh, query.domain, server, probe_at=now)
-        self._suspects.setdefault((query.mesh.id, query.domain, server), suspect).until = now + MONITOR_SECONDS
+        """Start to monitor the server, or prolong that."""
+        key = (query.mesh.id, query.domain, server)
+        if key not in self._suspects:
+            self._suspects[key] = Suspect(query.mesh, query.domain, server, probe_at=now)
+        self._suspects[key].until = now + MONITOR_SECONDS
 
     def take_due_probes(self, schedule: Schedule) -> list[Suspect]:
         """Reschedule and return the servers to probe now. Each result has to be passed to `record_probe`."""

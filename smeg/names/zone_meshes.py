@@ -61,7 +61,9 @@ class ZoneMeshes:
             case m.MeshStarted(mesh_id, name):
                 mesh = self._mesh(mesh_id)
                 changed = mesh_id not in self.started or mesh.name != name
-                mesh.name, mesh.interface, mesh.own_address = name, message.interface, message.address
+                mesh.name = name
+                mesh.interface = message.interface
+                mesh.own_address = message.address
                 self.started[mesh_id] = mesh
             case m.MeshStopped(mesh_id):
                 changed = self._meshes.pop(mesh_id, None) is not None
@@ -92,12 +94,16 @@ class ZoneMeshes:
 
     def mesh_of_external_name(self, name: Name) -> str | None:
         """The id of the mesh that this host's owner lets define this name. None for names in the meshes' own zones."""
-        mesh_id = self.external.mesh_of(dotted(name)) if self.external.accepted else None
+        if not self.external.accepted:
+            return None
+        mesh_id = self.external.mesh_of(dotted(name))
         if mesh_id is None:
             return None
+
         labels = (SHORT_LABEL, *self.started, *(mesh.name for mesh in self.started.values()))
         own_zones = ((label, *self.apex) for label in labels)
-        return None if any(name[-len(zone) :] == zone for zone in own_zones) else mesh_id
+        is_in_own_zone = any(name[-len(zone) :] == zone for zone in own_zones)
+        return None if is_in_own_zone else mesh_id
 
     def names(self) -> list[Name]:
         """The names of the members, their services and the devices, and the reverse names of their IPv6 addresses."""

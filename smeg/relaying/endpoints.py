@@ -24,6 +24,8 @@ MAX_PEERS_READ_PER_SECOND = 5000
 
 
 class KnownEndpoints:
+    """A cache of the WireGuard interface's peers and their endpoints. At most one request to refresh it is pending."""
+
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
         self._read = m.EndpointsRead(mesh, {}, frozenset(), at=-inf)
@@ -55,9 +57,13 @@ class KnownEndpoints:
 
     def set_members(self, members: Members) -> bool:
         """Returns whether `tunnels` has changed. So an eviction applies before the interface has been reconfigured."""
-        before, self._members = self._members, members
+        before = self._members
+        self._members = members
+        if not self._read.tunnels:
+            return False
+
         departed_before = set(self._departed)
-        for key in members.changed_since(before) if self._read.tunnels else ():
+        for key in members.changed_since(before):
             if key in members:
                 self._departed -= _all_keys(members, key)
             elif key in before:
@@ -75,10 +81,15 @@ class KnownEndpoints:
         self._handshake_at = now
 
     def request(self, has_held_packets: bool, schedule: Schedule) -> list[Message]:
-        if self._is_requested or not (has_held_packets or self._handshake_at > self._read.at):
+        """Ask for the endpoints if the copy may be stale, and is old enough. A *held* packet has an unknown source."""
+        has_newer_handshake = self._handshake_at > self._read.at
+        may_be_stale = has_held_packets or has_newer_handshake
+        if self._is_requested or not may_be_stale:
             return []
+
         age = REFRESH_FOR_UNKNOWN_SOURCE if has_held_packets else REFRESH_FOR_HANDSHAKE
-        if not schedule.is_due(self._received_at + max(age, len(self._read.tunnels) / MAX_PEERS_READ_PER_SECOND)):
+        rate_limit = len(self._read.tunnels) / MAX_PEERS_READ_PER_SECOND
+        if not schedule.is_due(self._received_at + max(age, rate_limit)):
             return []
         self._is_requested = True
         return [m.EndpointsNeeded(self._mesh)]

@@ -38,6 +38,8 @@ _MAX_INDEXED = 16
 
 
 class ResolvedRule(Struct, frozen=True):
+    """A rule, with the entities that its names stand for."""
+
     rule: Rule
     sources: Bitmap
     destinations: Bitmap
@@ -64,10 +66,13 @@ class Access:
         return tuple(each for rule in self.rules.allow for each in self._resolve_rule(rule, has_same_owner))
 
     def _resolve_rule(self, rule: Rule, has_same_owner: bool) -> Iterator[ResolvedRule]:
+        """The rule itself and, if it leads to `SAME_OWNER`, one more for the machines of each owner."""
         sources = self.bitmap(*rule.sources) & self.initiators
         yield ResolvedRule(rule, sources, self.bitmap(*rule.destinations))
         if has_same_owner and SAME_OWNER in self.leaves(rule.destinations):
-            yield from (ResolvedRule(rule, sources & own, own) for own in self._by_owner.values() if sources & own)
+            for machines in self._by_owner.values():
+                if sources & machines:
+                    yield ResolvedRule(rule, sources & machines, machines)
 
     @cached_property
     def _by_owner(self) -> Mapping[str, Bitmap]:
@@ -113,7 +118,9 @@ class Access:
 
     def first_rule_for_all(self) -> Rule | None:
         """The first rule that admits guests by `all` or an omitted `from`, and does not also say `tag:guest`."""
-        for rule in self.rules.allow if self.rules is not None else ():
+        if self.rules is None:
+            return None
+        for rule in self.rules.allow:
             sources = set(self.leaves(rule.sources))
             if ALL in sources and f"tag:{GUEST}" not in sources:
                 return rule
@@ -138,7 +145,8 @@ class Access:
 
     def networks_of(self, name: str) -> list[Network]:
         """The networks that a name stands for, such as the prefix of another mesh."""
-        return [network for each in self._names.get(name, (name,)) if (network := as_network(each)) is not None]
+        ids = self._names.get(name, (name,))
+        return [network for network in map(as_network, ids) if network is not None]
 
     def bitmap(self, *names: str) -> Bitmap:
         """The entities that these names in the rules stand for."""
@@ -151,19 +159,24 @@ class Access:
 
     def _resolve(self, name: str) -> None:
         """Cache the bitmap of a name. Iterative, because release 1.2 has signed groups nested hundreds deep."""
+        # Depth first. A group is visited twice: to push its names, and then, as `is_expanded`, to join their bitmaps.
         pending = [(name, False)]
         while pending:
             name, is_expanded = pending.pop()
             if is_expanded:
                 self._bitmaps[name] = self.bitmap(*self.groups[name])
-            elif name in self.groups and name not in self._bitmaps:
+            elif name in self._bitmaps:
+                continue
+            elif name in self.groups:
                 # The 0 is only a placeholder: the parser leaves no cycles among groups.
                 self._bitmaps[name] = 0
-                pending += [(name, True), *((each, False) for each in self.groups[name])]
-            elif name not in self._bitmaps:
+                pending.append((name, True))
+                pending.extend((each, False) for each in self.groups[name])
+            else:
                 self._bitmaps[name] = self._matching(name)
 
     def _matching(self, name: str) -> Bitmap:
+        """The entities for a name that is no group: a keyword, a tag, a site, a machine or a network."""
         if name == ALL:
             return self.where(lambda entity: entity.kind in IN_MESH)
         if self.means_non_guests(name):
@@ -172,7 +185,9 @@ class Access:
             return self.where(lambda entity: entity.kind is Kind.INTERNET)
         if name.startswith(("tag:", "site:")):
             return self._by_label.get(name, 0)
-        result = {i for each in self._names.get(name, (name,)) for i in self._by_id.get(each, ())}
+
+        ids = self._names.get(name, (name,))
+        result = {i for id_ in ids for i in self._by_id.get(id_, ())}
         for network in self.networks_of(name):
             # A supernet stands for the networks in it, but not for members that have an address there.
             result.update(self._by_address.at(network), self._networks.inside(network))
@@ -215,7 +230,8 @@ class Access:
     def rules_to(self, destination: int) -> Iterator[ResolvedRule]:
         """The rules that let anybody reach the entity with this index, in the order of the file."""
         indexed, unindexed = self._by_destination
-        rules = (self.resolved[number] for number in sorted((*indexed.get(destination, ()), *unindexed)))
+        candidates = sorted((*indexed.get(destination, ()), *unindexed))
+        rules = (self.resolved[number] for number in candidates)
         return (each for each in rules if each.destinations & (1 << destination))
 
     def grants_to(self, destination: int) -> list[Grant]:

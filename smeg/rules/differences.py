@@ -1,6 +1,7 @@
 """Describes in words which access is gained and lost when the access rules change.
 
-An entity is a member, a device or a network. Sets of entities are bitmaps, as in `access.py`.
+An entity is a member, a device or a network. Sets of entities are bitmaps, as in `access.py`. A *guest* is a machine
+that `non-guests` in a rule excludes (`guests.py`).
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from smeg.rules.signed_rules import NO_RULES, SignedRules, with_parts_of_mapped_
 MAX_STEPS = 500_000
 """The budget of comparisons between entity groups and rules. Beyond it, the changes are listed rule by rule."""
 MAX_SHOWN = 4
+"""How many names a long list shows before "and N others"."""
 _RuleKey = tuple[Bitmap, Bitmap, Services]
 """The sources, the destinations and the services of a rule."""
 _Difference = tuple[Bitmap, Services, Services]
@@ -31,6 +33,8 @@ _Difference = tuple[Bitmap, Services, Services]
 
 
 class Change(Struct, frozen=True):
+    """Some sources gain or lose some services on some destinations. The last three fields are text for users."""
+
     gains: bool
     sources: str
     destinations: str
@@ -51,10 +55,15 @@ def guest_gains(before: SignedRules, after: SignedRules, entities: Sequence[Enti
     old, new = _comparable(before, after, entities)
     if not new.guests:
         return []
-    kept = [replace(each, sources=each.sources & new.guests) for each in old.resolved]
-    granted = [replace(each, sources=each.sources & new.guests) for each in new.resolved]
-    by_name = [replace(each, sources=each.sources & _named_sources(new, each)) for each in granted]
-    return sorted(_changes(new.with_resolved(kept + by_name), new.with_resolved(kept + granted)), key=str)
+
+    old_rules = [replace(each, sources=each.sources & new.guests) for each in old.resolved]
+    new_rules = [replace(each, sources=each.sources & new.guests) for each in new.resolved]
+    new_rules_by_name = [replace(each, sources=each.sources & _named_sources(new, each)) for each in new_rules]
+
+    # Both sides keep the old rules, so only gains remain.
+    if_named_only = new.with_resolved(old_rules + new_rules_by_name)
+    with_all_rules = new.with_resolved(old_rules + new_rules)
+    return sorted(_changes(if_named_only, with_all_rules), key=str)
 
 
 def _named_sources(access: Access, resolved: ResolvedRule) -> Bitmap:
@@ -69,11 +78,13 @@ def _comparable(old: SignedRules, new: SignedRules, entities: Sequence[Entity]) 
 
 
 def _changes(before: Access, after: Access) -> Iterator[Change]:
+    """Find the differences, and put each into words."""
     describe = _describer(after)
     try:
         changed = _changed_access(before, after)
     except _TooManyStepsError:
         changed = _changed_rules(before, after)
+
     for (sources, old, new), destinations in changed:
         change = partial(Change, sources=describe(sources, destinations), destinations=describe(destinations, sources))
         if old == EVERYTHING:
@@ -92,7 +103,9 @@ def _changed_access(before: Access, after: Access) -> list[tuple[_Difference, Bi
     # Rules apply only to destinations that are reached via a member: not to other meshes, for example.
     enforced = after.where(lambda entity: bool(entity.via))
     # Only the sources and destinations of added and removed rules can be affected.
-    affected = enforced & reduce(or_, (to for _, to, _ in changed_rules), 0)
+    changed_destinations = reduce(or_, (to for _, to, _ in changed_rules), 0)
+    affected = enforced & changed_destinations
+
     rules = (*before.resolved, *after.resolved)
     found: defaultdict[_Difference, Bitmap] = defaultdict(int)
     for destinations in _partition(affected, (rule.destinations for rule in rules), budget):
@@ -124,9 +137,17 @@ def _changed_rules(before: Access, after: Access) -> list[tuple[_Difference, Bit
     """Like `_changed_access`, but judges each added and removed rule alone, although others may allow the same."""
     old = _rule_keys(before)
     new = _rule_keys(after)
-    added = [((sources, (), services), to) for sources, to, services in new - old if sources and to]
-    removed = [((sources, services, ()), to) for sources, to, services in old - new if sources and to]
-    return [*added, *removed]
+    no_services: Services = ()
+    changed: list[tuple[_Difference, Bitmap]] = []
+    for sources, destinations, services in new - old:
+        if sources and destinations:
+            gain = (sources, no_services, services)
+            changed.append((gain, destinations))
+    for sources, destinations, services in old - new:
+        if sources and destinations:
+            loss = (sources, services, no_services)
+            changed.append((loss, destinations))
+    return changed
 
 
 def _rule_keys(access: Access) -> set[_RuleKey]:
@@ -151,12 +172,17 @@ def _partition(entities: Bitmap, bitmaps: Iterable[Bitmap], budget: _Budget) -> 
     groups = [entities] if entities else []
     for bitmap in dict.fromkeys(each & entities for each in bitmaps):
         budget.take(len(groups))
-        groups = [part for group in groups for part in (group & bitmap, group & ~bitmap) if part]
+        halves: list[Bitmap] = []
+        for group in groups:
+            halves += (group & bitmap, group & ~bitmap)
+        groups = [half for half in halves if half]
     return groups
 
 
 def _services(rules: Iterable[ResolvedRule], sources: Bitmap) -> Services:
-    return union(service for each in rules if each.sources & sources for service in each.rule.services)
+    """The services that the rules allow to any of these sources."""
+    matching = (each.rule for each in rules if each.sources & sources)
+    return union(service for rule in matching for service in rule.services)
 
 
 def _describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
@@ -170,7 +196,8 @@ def _describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
 
     @cache
     def describe(bitmap: Bitmap, other_side: Bitmap) -> str:
-        if bitmap not in names and other_side.bit_count() == 1 and bitmap != other_side:
+        faces_one_other_entity = other_side.bit_count() == 1 and bitmap != other_side
+        if bitmap not in names and faces_one_other_entity:
             bitmap &= ~other_side
         return names.get(bitmap) or format_names((access.entities[index] for index in indexes(bitmap)), "and")
 
@@ -179,7 +206,14 @@ def _describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
 
 def format_names(entities: Iterable[Entity], conjunction: str) -> str:
     """The first few names, and how many more there are. There must be at least one."""
-    names = sorted({entity.name.removesuffix("/128" if ":" in entity.name else "/32") for entity in entities})
-    more = len(names) - MAX_SHOWN
-    *first, last = names if more <= 1 else [*names[:MAX_SHOWN], f"{more} others"]
+    names = sorted({_without_host_prefix_length(entity.name) for entity in entities})
+    surplus = len(names) - MAX_SHOWN
+    if surplus > 1:
+        names = [*names[:MAX_SHOWN], f"{surplus} others"]
+    *first, last = names
     return f"{', '.join(first)} {conjunction} {last}" if first else last
+
+
+def _without_host_prefix_length(name: str) -> str:
+    is_ipv6 = ":" in name
+    return name.removesuffix("/128" if is_ipv6 else "/32")

@@ -36,14 +36,19 @@ class NamedMembers:
         filter as all `members` and `others` (devices, subnets, the internet)."""
         self._update_named(members)
         kept = self._named.union((self._own,), *(entity.via for entity in others))
-        if any(entity.kind is Kind.DEVICE and entity.is_protected_by(self._own) for entity in others):
+        serves_device = any(entity.kind is Kind.DEVICE and entity.is_protected_by(self._own) for entity in others)
+        if serves_device:
             # This node filters a device's outgoing packets, which needs the address of every member.
             kept = set(members)
-        if self._representative in kept or self._representative not in members:
+
+        needs_new_representative = self._representative in kept or self._representative not in members
+        if needs_new_representative:
             self._representative = next((key for key in members if key not in kept), None)
         if self._representative is not None:
             kept.add(self._representative)
-        return (*(members[key] for key in sorted(kept) if key in members), *others)
+
+        kept_members = (members[key] for key in sorted(kept) if key in members)
+        return (*kept_members, *others)
 
     def _update_named(self, members: Mapping[NodeKey, Entity]) -> None:
         changed = changed_keys(self._members, members)
@@ -56,4 +61,6 @@ class NamedMembers:
             return True
         if owners.SELF in self._tags and owners.owner_of(member.tags):
             return True
-        return bool(member.id in self._ids or self._tags & member.tags or self._addresses.intersection(member.networks))
+        if member.id in self._ids or self._tags & member.tags:
+            return True
+        return bool(self._addresses.intersection(member.networks))

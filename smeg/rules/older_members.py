@@ -29,7 +29,8 @@ def wrongly_allowed(access: Access, older: Set[NodeKey]) -> dict[NodeKey, Sequen
     found: defaultdict[NodeKey, Bitmap] = defaultdict(int)
     for node, bitmap in (*_wrong_sources(access, older), *_wrong_destinations(access, older)):
         if bitmap:
-            found[node] |= bitmap & ~(1 << access.member_indexes[node])
+            itself = 1 << access.member_indexes[node]
+            found[node] |= bitmap & ~itself
     return {node: [access.entities[i] for i in indexes(bitmap)] for node, bitmap in found.items() if bitmap}
 
 
@@ -48,28 +49,41 @@ def _wrong_destinations(access: Access, older: Set[NodeKey]) -> Iterator[tuple[N
     masquerades have the same IPv4 source address, so only this filter keeps one from using the other's access."""
     inside = _entities_inside(access, ip_versions=(4,))
     for i, device in enumerate(access.entities):
-        if device.is_masqueraded and (peer := min(device.via)) in older:
-            for sender, other in permutations((i, access.member_indexes[peer])):  # Each of the two is the sender once.
-                open_to_other = reduce(or_, (destinations for destinations, _ in access.grants_from(other)), 0)
-                yield peer, _overmatched(access.grants_from(sender), inside) & open_to_other & ~(1 << i)
+        if not device.is_masqueraded:
+            continue
+        peer = min(device.via)  # A device has only one.
+        if peer not in older:
+            continue
+
+        device_bit = 1 << i
+        for sender, other in permutations((i, access.member_indexes[peer])):  # Each of the two is the sender once.
+            open_to_other = reduce(or_, (destinations for destinations, _ in access.grants_from(other)), 0)
+            wrongly_open_to_sender = _overmatched(access.grants_from(sender), inside)
+            yield peer, wrongly_open_to_sender & open_to_other & ~device_bit
 
 
 def _overmatched(grants: Sequence[Grant], inside: Callable[[Bitmap], Bitmap]) -> Bitmap:
     """The entities that get a service only by lying inside a network, and by no grant of their own."""
     found = 0
     for entities, services in grants:
-        if not (suspects := inside(entities) & ~entities & ~found):
-            continue
-        # Group the suspects by the services that they lack. Each grant splits a group into those with and without it.
-        by_missing = {services: suspects}
-        for grantees, granted in grants:
-            split: defaultdict[Services, Bitmap] = defaultdict(int)
-            for missing, group in by_missing.items():
-                split[missing] |= group & ~grantees
-                split[union(without(missing, granted))] |= group & grantees
-            by_missing = {missing: group for missing, group in split.items() if missing and group}
-        found |= reduce(or_, by_missing.values(), 0)
+        suspects = inside(entities) & ~entities & ~found
+        if suspects:
+            found |= _lacking(suspects, services, grants)
     return found
+
+
+def _lacking(entities: Bitmap, services: Services, grants: Sequence[Grant]) -> Bitmap:
+    """Those of the entities to which the grants do not give all of the services."""
+    # Group the entities by the services that they lack. Each grant splits a group into those with and without it.
+    by_missing = {services: entities}
+    for grantees, granted in grants:
+        split: defaultdict[Services, Bitmap] = defaultdict(int)
+        for missing, group in by_missing.items():
+            still_missing = union(without(missing, granted))
+            split[missing] |= group & ~grantees
+            split[still_missing] |= group & grantees
+        by_missing = {missing: group for missing, group in split.items() if missing and group}
+    return reduce(or_, by_missing.values(), 0)
 
 
 def _entities_inside(access: Access, ip_versions: Container[int]) -> Callable[[Bitmap], Bitmap]:
@@ -92,4 +106,11 @@ def _entities_inside(access: Access, ip_versions: Container[int]) -> Callable[[B
                     found |= 1 << i
         return found
 
-    return cache(lambda bitmap: reduce(or_, map(inside_one, indexes(bitmap & networks)), 0))
+    @cache
+    def inside_any(bitmap: Bitmap) -> Bitmap:
+        found = 0
+        for network_index in indexes(bitmap & networks):
+            found |= inside_one(network_index)
+        return found
+
+    return inside_any

@@ -23,33 +23,55 @@ _WORD = re.compile(r"(?<![\w-])(user:|tag:)([\w-]+)", re.IGNORECASE)
 
 
 class UserLookup:
-    """The ids of the owners that new rules name. `current` has the bindings of the rules in force, which all stay
-    with `keep_bindings`."""
+    """Binds each `user:NAME` in new rules to an owner's id. `current` has the bindings of the rules in force. With
+    `keep_bindings`, none of these changes."""
 
     def __init__(self, rules: Rules, entities: Sequence[Entity], current: Names, keep_bindings: bool = False) -> None:
         self.ids: dict[str, tuple[str, ...]] = {}
         self.mistakes: Diagnostics = []
         self.rebound: list[str] = []
+        """The names that now stand for another id than in the rules in force."""
         self.warnings: Diagnostics = []
-        known: defaultdict[str, set[str]] = defaultdict(set)
-        for owner in filter(None, (owners.owner_of(entity.tags) for entity in entities)):
-            known[PREFIX + owner.name].add(owner.id)
-        known[_SELF] = {owners.SELF}
+
+        known = _owner_ids_by_name(entities)
         for name, line in rules.lines.items():
-            if name.startswith(PREFIX) and keep_bindings and current.get(name):
+            if not name.startswith(PREFIX):
+                continue
+            if keep_bindings and current.get(name):
                 self.ids[name] = tuple(current[name])
-            elif name.startswith(PREFIX):
+            else:
                 self._look_up(name, line, known[name], set(current.get(name, ())))
 
     def _look_up(self, name: str, line: int, known: set[str], current: set[str]) -> None:
-        found = sorted(known & current or known or current or [owners.NAMED + name.removeprefix(PREFIX)])
+        """Bind one name. `known` are the ids of the owners with that name, and `current` is its binding so far."""
+        found = sorted(_best_ids(name, known, current))
+        id_ = found[0]
         if len(found) > 1:
             self.mistakes.append((line, f"{name}: is several people; expected tag:{' or tag:'.join(found)}"))
-        elif current and found[0] not in current:
+        elif current and id_ not in current:
             self.rebound.append(name)
-        if found[0].startswith(owners.SIGNED_IN) and found[0] not in current:
-            self.warnings.append((line, f"{name}: now means {found[0]}; {owners.WHO_IS_WHO}"))
-        self.ids[name] = (found[0],)
+        if id_.startswith(owners.SIGNED_IN) and id_ not in current:
+            self.warnings.append((line, f"{name}: now means {id_}; {owners.WHO_IS_WHO}"))
+        self.ids[name] = (id_,)
+
+
+def _owner_ids_by_name(entities: Sequence[Entity]) -> defaultdict[str, set[str]]:
+    known: defaultdict[str, set[str]] = defaultdict(set)
+    for entity in entities:
+        if owner := owners.owner_of(entity.tags):
+            known[PREFIX + owner.name].add(owner.id)
+    known[_SELF] = {owners.SELF}
+    return known
+
+
+def _best_ids(name: str, known: set[str], current: set[str]) -> set[str]:
+    if known & current:
+        return known & current
+    if known:
+        return known
+    if current:
+        return current
+    return {owners.NAMED + name.removeprefix(PREFIX)}
 
 
 def with_owner_tags(text: str, names: Names) -> str:
@@ -70,16 +92,26 @@ def _tags_by_user(names: Names) -> dict[str, str]:
 
 
 def _replace_words(text: str, words: Mapping[str, str]) -> str:
-    return _WORD.sub(lambda old: words.get(old[1].lower() + label_or_text(old[2]), old[0]), text) if words else text
+    if not words:
+        return text
+
+    def translate(match: re.Match[str]) -> str:
+        prefix, name = match.groups()
+        return words.get(prefix.lower() + label_or_text(name), match[0])
+
+    return _WORD.sub(translate, text)
 
 
 def misplaced_users(access: Access, rules: Rules) -> Diagnostics:
-    """The mistakes in a translated text."""
+    """The mistakes in rules after `with_owner_tags`: `user:self` in a source or a test, and any remaining `user:`."""
     places = [(rule.line, rule.sources) for rule in rules.allow]
     places += [(test.line, (test.source, test.destination)) for test in rules.tests]
-    misplaced = (line for line, names in places if SAME_OWNER in rules.lines and SAME_OWNER in access.leaves(names))
-    untranslated = ((name, line) for name, line in rules.lines.items() if name.startswith(PREFIX))
-    return [
-        *((line, f"{_SELF}: means the source's owner; expected it only in the `to` of a rule") for line in misplaced),
-        *((line, f"{name}: has blanks or escapes; expected {name}") for name, line in untranslated),
-    ]
+
+    mistakes: Diagnostics = []
+    for line, names in places:
+        if SAME_OWNER in rules.lines and SAME_OWNER in access.leaves(names):
+            mistakes.append((line, f"{_SELF}: means the source's owner; expected it only in the `to` of a rule"))
+    for name, line in rules.lines.items():
+        if name.startswith(PREFIX):
+            mistakes.append((line, f"{name}: has blanks or escapes; expected {name}"))
+    return mistakes

@@ -1,4 +1,8 @@
-"""Places the devices from sign-ins on the peers that the daemon ranks, and reports when these run out of room."""
+"""Places the devices from sign-ins on the peers that the daemon ranks, and reports when these run out of room.
+
+A device gets a tunnel to a *primary* peer and, if possible, a second one to a *spare*. A peer's *room* is the number of
+further devices that it can take. The *usual* peers are the preferred ones, or all if none is preferred.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ _OFFLINE = ("peer-offline", "peer-unanswered")
 LOW_ROOM = 0.1
 """Room runs low when at most this share of the capacity is free."""
 KEPT_DAYS = 30
-"""While room is low, a refused person's devices are removed so long after their expiry."""
+"""While room is low, a refused person's devices are removed this many days after their expiry."""
 
 
 class DevicePool:
@@ -28,9 +32,11 @@ class DevicePool:
         self.options = DeviceOptions(
             mesh=mesh, name="", exit=policy.exit, networks=[*policy.networks], dns=[*policy.dns]
         )
+
         pool = ask(PEER_POOL({"mesh": mesh, "preferred": list(policy.peers)}))
         self._peers = pool["peers"]
         self._unusable = pool["unusable"]
+        # None if the devices need no exit node.
         self._exits = _exit_nodes(ask(EXITS({})), self._peers) if policy.exit else None
         self._preferred = [peer for peer in self._peers if peer["preferred"]]
         self._usual = self._preferred or self._peers
@@ -47,10 +53,15 @@ class DevicePool:
         return [*(peer["node"] for peer in spares), ""]
 
     def low_room(self) -> Problem | None:
-        peers = self._usual
-        if not any(_is_low([peer]) for peer in peers) or not _is_low(list(filter(self._accepts_devices, peers))):
+        """A problem if one of the usual peers is nearly full, and so are those that accept devices, taken together."""
+        nearly_full = [peer for peer in self._usual if _is_low([peer])]
+        if not nearly_full:
             return None
-        full = abridged_list([f"{p['name']} has {p['devices']} of {p['capacity']}" for p in peers if _is_low([p])])
+        accepting = [peer for peer in self._usual if self._accepts_devices(peer)]
+        if not _is_low(accepting):
+            return None
+
+        full = abridged_list([f"{peer['name']} has {peer['devices']} of {peer['capacity']}" for peer in nearly_full])
         hint = f"add or upgrade a peer; meanwhile, refused people's devices are removed {KEPT_DAYS} days after expiry"
         return Problem("little-room", f"room for devices is running low: {full}", hint)
 
@@ -76,6 +87,7 @@ class DevicePool:
         return found
 
     def problems(self) -> Iterator[Problem]:
+        """What needs an admin. A peer's obstacle counts only if all usual peers have one; else it is a warning."""
         for name in self._unusable:
             message = (
                 f"{name!r} in the policy's `peers` is not exactly one permanent, reachable peer with 1.7.0 or later"
@@ -91,12 +103,13 @@ class DevicePool:
             yield from (each.message for each in self._obstacles.values())
         if len(self._preferred) < 2:
             yield "new devices may get no spare: that needs two public admins, or two `peers` in the policy"
-        if others := [f"{peer['name']} (has {peer['devices']})" for peer in self._peers if not peer["preferred"]]:
+        others = [f"{peer['name']} (has {peer['devices']})" for peer in self._peers if not peer["preferred"]]
+        if others:
             yield f"as a last resort, devices go to other peers, which can read their traffic: {abridged_list(others)}"
 
 
 def _exit_nodes(listed: ExitList, peers: list[PoolPeer]) -> set[str]:
-    """The daemon lists only the other exit nodes."""
+    """The ids of all exit nodes. The daemon lists only the others, and says in `offers` whether it is one itself."""
     own = (peer["node"] for peer in peers if peer["self"] and listed["offers"])
     return {*own, *(row["node"] for row in listed["exits"])}
 

@@ -33,7 +33,7 @@ _ANDROID_HINT = (
 
 
 def _h(tag: str, *children: Element | str, **attributes: str) -> Element:
-    """An element with either a text or other elements."""
+    """An HTML element with either a text or other elements. Write `class_` and `for_` for Python's keywords."""
     element = Element(tag, {name.rstrip("_"): value for name, value in attributes.items()})
     element.text = "".join(child for child in children if isinstance(child, str))
     element.extend(child for child in children if isinstance(child, Element))
@@ -82,14 +82,22 @@ def code(letters: str, url: str) -> str:
 
 
 def machines(person: Person, owned: Sequence[OwnedMachine], url: str, csrf: str, offers_android: bool = True) -> str:
+    """The page of a person who has signed in: her machines, and how to add one."""
     renewal = "while your account is valid" if person.refresh_token else "only when you sign in"
+    if owned:
+        listing = _h("ul", *(_machine(each, csrf) for each in owned))
+    else:
+        listing = _h("p", "You have no machines yet.")
+    has_device = any(each["device"] for each in owned)
+    expiry_hint = [_h("p", _AFTER_EXPIRY)] if has_device else []
+
     name = _h("input", id="name", name="name", required="", maxlength="20", placeholder="phone")
     choices = [_android_choice()] if offers_android else []
     return _page(
         "Your machines",
         _h("p", f"You are signed in as {person.name}. Your access is extended {renewal}."),
-        _h("ul", *(_machine(each, csrf) for each in owned)) if owned else _h("p", "You have no machines yet."),
-        *([_h("p", _AFTER_EXPIRY)] if any(each["device"] for each in owned) else []),
+        listing,
+        *expiry_hint,
         _h("h2", "Add a phone, a Mac or a Windows PC"),
         _form("/devices", csrf, _h("label", "Device name", for_="name"), name, *choices, _h("button", "Add")),
         _h("h2", "Add a Linux machine"),
@@ -108,7 +116,9 @@ def _machine(machine: OwnedMachine, csrf: str) -> Element:
     name = readable(machine["name"])
     tags = readable(", ".join(ordinary_tags(machine["tags"])))
     end = f"until {utc_text(machine['ends'])}" if machine["ends"] else "permanent"
-    facts = " · ".join(filter(None, ("WireGuard app" if machine["device"] else "Linux", tags, end)))
+    kind = "WireGuard app" if machine["device"] else "Linux"
+    facts = " · ".join(filter(None, (kind, tags, end)))
+
     chosen = _h("input", type="hidden", name="id", value=machine["id"])
     button = _h("button", f"Remove {name}")
     removal = _h("details", _h("summary", "Remove…"), _form("/remove", csrf, chosen, button))
@@ -116,20 +126,21 @@ def _machine(machine: OwnedMachine, csrf: str) -> Element:
 
 
 def device(files: NewFiles) -> str:
+    """The page with a new device's WireGuard configuration, and with its spare: a fallback via another peer."""
     main = files["file_name"].removesuffix(".conf")
     texts = {files["file_name"]: files["configuration"]}
-    both = []
+    for_both_tunnels = []
     if "spare_configuration" in files:
         texts[files["spare_file_name"]] = files["spare_configuration"]
         spare = files["spare_file_name"].removesuffix(".conf")
-        both = [
+        for_both_tunnels = [
             _h("p", f"Import both tunnels now. If “{main}” stops working, switch to “{spare}”. Use one at a time."),
             _download(f"{main}.zip", "application/zip", _zipped(texts), class_="button"),
         ]
     return _page(
         f"{files['name']} was added",
         _h("p", "Keep this page secret: it contains the private key, and is shown only once.", class_="warning"),
-        *both,
+        *for_both_tunnels,
         *(_steps(system, link, how, main) for system, (link, how) in _APPS.items()),
         *(part for name, text in texts.items() for part in _tunnel(name, text)),
         _h("p", _AFTER_EXPIRY),
@@ -157,7 +168,8 @@ def _download(file: str, kind: str, data: bytes, **attributes: str) -> Element:
 
 
 def _zipped(texts: Mapping[str, str]) -> bytes:
-    with ZipFile(buffer := BytesIO(), "w") as archive:
+    buffer = BytesIO()
+    with ZipFile(buffer, "w") as archive:
         for name, text in texts.items():
             archive.writestr(name, text)
     return buffer.getvalue()

@@ -13,34 +13,44 @@ from smeg.errors import LocalError
 from smeg.sso.provider import Attempt
 
 LIFETIME = 600
+"""Seconds."""
 MAX_ENTRIES = 10_000
 MAX_PER_HOLDER = 32
 _CODE_ATTEMPTS = 5
+_CODE_LENGTH = 8
 _CODE_LETTERS = "BCDFGHJKLMNPQRSTVWXZ"  # As in RFC 8628, 6.1.
 _T = TypeVar("_T")
 
 
 class Expiring(Generic[_T]):
-    """Values under random keys, for `LIFETIME`. A holder with too many loses its own oldest one."""
+    """Values under random keys, for `LIFETIME`. A *holder*, on whose behalf a value is added, loses its own oldest one
+    if it has too many."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
         self._entries: dict[str, tuple[float, object, _T]] = {}
+        """By key, the oldest first: the time of expiry, the holder and the value."""
         self._lock = Lock()
 
     def add(self, holder: object, value: _T) -> str:
         key = secrets.token_urlsafe()
         with self._lock:
             own = [old for old, (_, other, _) in self._entries.items() if other == holder]
-            if len(own) >= MAX_PER_HOLDER or len(self._entries) >= MAX_ENTRIES:
-                del self._entries[own[0] if len(own) >= MAX_PER_HOLDER else next(iter(self._entries))]
+            if len(own) >= MAX_PER_HOLDER:
+                del self._entries[own[0]]
+            elif len(self._entries) >= MAX_ENTRIES:
+                oldest = next(iter(self._entries))
+                del self._entries[oldest]
             self._entries[key] = self._clock() + LIFETIME, holder, value
         return key
 
     def get(self, key: str, remove: bool = False) -> _T | None:
         with self._lock:
             entry = self._entries.pop(key, None) if remove else self._entries.get(key)
-        return entry[2] if entry is not None and entry[0] > self._clock() else None
+        if entry is None:
+            return None
+        expires, _, value = entry
+        return value if expires > self._clock() else None
 
     def values(self) -> list[_T]:
         with self._lock:
@@ -61,7 +71,7 @@ class Session:
     person: str
     challenge: str
     """Empty without a command that waits for `code`, and once that is used up."""
-    code: str = field(default_factory=lambda: "".join(secrets.choice(_CODE_LETTERS) for _ in range(8)))
+    code: str = field(default_factory=lambda: "".join(secrets.choice(_CODE_LETTERS) for _ in range(_CODE_LENGTH)))
     attempts_left: int = _CODE_ATTEMPTS
     csrf: str = field(default_factory=secrets.token_urlsafe)
 

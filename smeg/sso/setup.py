@@ -1,4 +1,4 @@
-"""Checks the node and the provider, writes the service's files, and starts it under systemd."""
+"""Sets up the sign-on service: checks the node and the identity provider, writes the files, and starts the service."""
 
 from __future__ import annotations
 
@@ -29,6 +29,9 @@ from smeg.sso.policy import TEMPLATE, read_policy
 from smeg.sso.provider import Provider
 from smeg.sso.settings import Folders, Settings
 
+_LONG_REVOCATION_DELAY = 2 * 3600
+"""Setup warns if a person who has left can keep access for more seconds than this."""
+
 
 def read_secret(file: str) -> str:
     secret = read_config_text(file).strip()
@@ -50,20 +53,27 @@ def find_problems(ask: Ask, settings: Settings) -> Iterator[Problem]:
 
 
 def find_warnings(ask: Ask, settings: Settings, folders: Folders) -> Iterator[str]:
-    """Raises `SmegError`."""
-    if (policy := read_policy(folders.policy)).allows_nobody:
+    """What the admin should know about the policy, the members and the peers. Raises `SmegError`."""
+    policy = read_policy(folders.policy)
+    if policy.allows_nobody:
         yield f"nobody may join until you edit {folders.policy}"
-    if (delay := STRIKES * policy.check_interval + policy.grace) > 2 * 3600:
+
+    delay = STRIKES * policy.check_interval + policy.grace
+    if delay > _LONG_REVOCATION_DELAY:
         yield f"with this `checkInterval` and `grace`, a leaver can keep access for {duration_text(delay)}"
+
     members = ask(MEMBERS({"mesh": settings.mesh}))["members"]
-    if older := abridged_list([row["name"] for row in members if row["protocol"] < Since.LIMITS]):
+    older = abridged_list([row["name"] for row in members if row["protocol"] < Since.LIMITS])
+    if older:
         yield f"older versions keep their tunnels after a lease has ended: upgrade {older}"
     yield from DevicePool(ask, settings.mesh, policy).warnings()
 
 
 def install(cli: CliSettings, settings: Settings, folders: Folders) -> bool:
     """Keeps an existing policy. Returns whether the service now runs under systemd. Raises `LocalError`."""
-    service = sso_service() if folders == Folders() and os.geteuid() == 0 else None
+    is_system_wide = folders == Folders() and os.geteuid() == 0
+    service = sso_service() if is_system_wide else None
+
     with store_errors(f"create {folders.config}"):
         folders.config.mkdir(parents=True, exist_ok=True)
     if not folders.policy.exists():
@@ -71,6 +81,7 @@ def install(cli: CliSettings, settings: Settings, folders: Folders) -> bool:
     write_file(folders.settings, msgspec.json.format(msgspec.json.encode(settings)), PRIVATE_FILE)
     if service is None:
         return False
+
     make_user(SSO, str(folders.state))
     _let_service_read(folders.config, 0o750)
     _let_service_read(folders.settings, 0o640)

@@ -12,7 +12,7 @@ ADDRESS = re.compile(r"(?<!\w)[a-z0-9.!#$%&'+/=?^_`{|}~-]{1,64}@[a-z0-9-]{1,63}(
 
 
 class Misspelling(NamedTuple):
-    """Version 1.7.0 accepted these, so they do not invalidate the policy."""
+    """An entry that matches nobody. Version 1.7.0 accepted these, so they do not invalidate the policy."""
 
     line: int
     key: str
@@ -26,11 +26,12 @@ class Misspelling(NamedTuple):
         return f"{self.key}: {self.text[:80]!r} {kind}{guess}{quoting}"
 
     def may_mean(self, claims: Claims) -> bool:
-        """An entry without a guess means nobody, or it would keep the policy from refusing anybody."""
+        """Whether the entry may have been meant for the person with these claims. An entry without a guess means
+        nobody, or it would keep the policy from refusing anybody."""
         own = {
             "groups": claims.get("groups", []),
             "emails": [claims.get("email", "")],
-            "googleDomains": [claims.get("hd", "")],
+            "googleDomains": [claims.get("hd", "")],  # Google's claim for the "hosted domain".
         }
         return any(each in self.guesses for each in own[self.key] if each)
 
@@ -41,6 +42,6 @@ def find_misspelling(line: int, key: str, text: str, is_bare: bool) -> Misspelli
         guesses = tuple(each.strip() for each in text.split(", "))
         return Misspelling(line, key, text, guesses) if is_bare and len(guesses) > 1 else None
     pattern = ADDRESS if key == "emails" else DOMAIN
-    return (
-        None if pattern.fullmatch(text.lower()) else Misspelling(line, key, text, tuple(pattern.findall(text.lower())))
-    )
+    if pattern.fullmatch(text.lower()):
+        return None
+    return Misspelling(line, key, text, guesses=tuple(pattern.findall(text.lower())))

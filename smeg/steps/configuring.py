@@ -48,11 +48,14 @@ def check_config_text(text: str, name: str, meshes: Mapping[str, str] | None = N
     translated instead. `meshes` maps the ids of this node's meshes to their names, if known. Raises `LocalError`."""
     try:
         config = parse(text, name, default_config())
-        notes = lint(text, name, meshes) + ([] if os.environ.get("SMEG_BACKEND") else ineffective_keys(config))
+        notes = lint(text, name, meshes)
+        if not os.environ.get("SMEG_BACKEND"):
+            notes = notes + ineffective_keys(config)
         return {"predecessor": False, "set": _changed_settings(config), "notes": notes, "keys": []}
     except LocalError:
         if not is_predecessor_file(text):
             raise
+
     translation = translate(text)
     keys = [TranslatedRow(line=k.line, key=k.key, value=k.value, now=k.now, why=k.why) for k in translation.keys]
     return {"predecessor": True, "notes": [], "keys": keys, "configuration": translation.text}
@@ -68,7 +71,8 @@ def default_config_file(own_only: bool = False) -> Path:
 def load_config(file: Path | None) -> Config:
     """Load a file, by default the standard one if it exists, and apply the environment. Raises `LocalError`."""
     path = file or default_config_file()
-    text = "" if file is None and not os.path.exists(path) else read_config_text(str(path))
+    is_default_missing = file is None and not os.path.exists(path)
+    text = "" if is_default_missing else read_config_text(str(path))
     config = with_variables(parse(text, str(path), default_config()), os.environ)
     return replace(config, state_dir=state_folder(config.state_dir))
 

@@ -21,19 +21,24 @@ def read_options(request: ConfigFileOptions, previous: ChosenOptions) -> FileOpt
     with _option_errors("networks", "write shared subnets such as 192.168.2.0/24, or `ranges`"):
         words = _split_values(request.get("networks", previous["networks"]), MAX_NETWORKS)
         networks = tuple(word if word == RANGES else str(ip_network(word)) for word in words)
+
     examples = "home.example.org:443 or [2001:db8::1]:443"
     with _option_errors("endpoint", f"write a host name or an address, such as {examples}"):
         text = request.get("endpoint", previous["endpoint"]).strip()
         endpoint = "" if text.lower() in ("", _DEFAULT) else str(parse_public_endpoint(text))
+
     with _option_errors("dns", "write addresses such as 192.168.1.1, `mesh` for the peer, or only `none`"):
         words = _split_values(request.get("dns", previous["dns"]), MAX_DNS_SERVERS)
         dns = (NO_DNS,) if words == [NO_DNS] else tuple(map(_dns_server, words))
+
     mtu = request.get("mtu") or previous["mtu"] or 0  # Like an empty value of the other options, 0 means the default.
     return FileOptions(networks, endpoint, mtu, dns)
 
 
 def _split_values(texts: Iterable[str], limit: int) -> list[str]:
-    words = [word for word in dict.fromkeys(" ".join(texts).lower().replace(",", " ").split()) if word != _DEFAULT]
+    """The distinct values in lower case, without `auto`. Commas and blanks separate them. Raises `ValueError`."""
+    given = " ".join(texts).lower().replace(",", " ").split()
+    words = [word for word in dict.fromkeys(given) if word != _DEFAULT]
     if len(words) > limit:
         raise ValueError(f"at most {limit} values are allowed")
     if any("%" in word for word in words):

@@ -1,5 +1,7 @@
 """Creates the kind of join code that works for this admin: a short one that it serves itself, or else a long one that a
-publicly reachable peer serves. If all such peers are too old for that, a token stands in."""
+publicly reachable peer serves. If all such peers are too old for that, a token stands in.
+
+For a long code, the peer holds a *box*: an invitation token, encrypted with the words of the code."""
 
 from __future__ import annotations
 
@@ -35,7 +37,10 @@ class JoinCode(NamedTuple):
     @property
     def local_port(self) -> int:
         """The TCP port on which this host serves the code, or 0."""
-        return 0 if isinstance(self.code, LongCode | str) else (self.code.lan or self.code.endpoint).port
+        if isinstance(self.code, LongCode | str):
+            return 0
+        endpoint = self.code.lan or self.code.endpoint
+        return endpoint.port
 
 
 def new_join_code(
@@ -46,13 +51,17 @@ def new_join_code(
     with suppress_codes("unknown-command"):  # The daemon is older.
         peer = ask(CODE_PEER({"mesh": permissions["mesh"]}))
     code = _code_at(peer)
-    if code is None and not (peer["name"] and may_be_token):
+
+    can_fall_back_to_token = peer["name"] and may_be_token
+    if code is None and not can_fall_back_to_token:
         short, created = create_code(ask, permissions, control_socket)
         return JoinCode(short, created, private_address_note(ask, short))
+
     created = create_token(ask, {**permissions, "uses": 1, "expires": CODE_SECONDS})
     if code is None:
         note = f"this is a token, because {peer['name']} needs version 1.7.0 to serve codes for this machine"
         return JoinCode(created["token"], created, note)
+
     try:
         box = seal_box(created["token"], code.words, os.urandom)
         ask(PUBLISH_CODE({"mesh": permissions["mesh"], "token": created["id"], "box": base64(box)}))
@@ -65,13 +74,16 @@ def new_join_code(
 
 
 def _code_at(peer: CodePeer) -> LongCode | None:
-    """The peer's LAN address is included only if this host is in that LAN. In a cloud it would be useless."""
+    """A new long code, or None if the peer has no endpoint for it.
+
+    The peer's LAN address is included only if this host is in that LAN. In a cloud it would be useless."""
     endpoints = list(map(parse_endpoint, peer["endpoints"]))
     endpoint = easiest_endpoint(sorted(endpoints, key=lambda each: is_private(each.host)))
     if endpoint is None:
         return None
     lan = lan_endpoint(endpoints, endpoint)
-    return new_long_code(os.urandom, endpoint, lan if lan and read_local_networks().is_on_link(lan.host) else None)
+    is_in_that_lan = lan and read_local_networks().is_on_link(lan.host)
+    return new_long_code(os.urandom, endpoint, lan if is_in_that_lan else None)
 
 
 def _await_box(code: LongCode, box: bytes, peer: str) -> None:

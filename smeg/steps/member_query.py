@@ -30,7 +30,12 @@ def search(expression: str, members: list[MemberRow]) -> Any:
         raise LocalError("bad-query", f"the expression has more than {MAX_EXPRESSION_CHARACTERS} characters", _HINT)
     # The lookahead skips calls, because `type` is also a JMESPath function.
     legacy = [name for name in SMEGD_FIELDS if re.search(rf"\b{name}\b(?!\s*\()", expression)]
-    rows = [{**{name: SMEGD_FIELDS[name](row) for name in legacy}, **row} for row in members if isinstance(row, dict)]
+    rows: list[dict[str, Any]] = []
+    for row in members:
+        if isinstance(row, dict):
+            legacy_fields = {name: SMEGD_FIELDS[name](row) for name in legacy}
+            rows.append({**legacy_fields, **row})
+
     try:
         with warnings.catch_warnings():
             # jmespath warns of deprecated ways to write literals.

@@ -48,8 +48,11 @@ class ExtendedOwner(Changed):
 
 
 def list_people(ask: Ask, mesh: str) -> People:
+    """A row for each person who owns a machine, an invitation or an admin role, sorted by title."""
     listed = list_owned(ask, mesh)
     now = time.time()
+
+    # Group everything by the id of its owner.
     machines: defaultdict[str, list[OwnedMachine]] = defaultdict(list)
     tokens: defaultdict[str, list[OwnedToken]] = defaultdict(list)
     roles: defaultdict[str, list[OwnedRole]] = defaultdict(list)
@@ -61,10 +64,9 @@ def list_people(ask: Ask, mesh: str) -> People:
         tokens[token["owner_id"]].append(token)
         names[token["owner_id"]] = token["owner"]
     for machine in listed["machines"]:
-        has_expired = not has_departed(machine) and machine["ends"] is not None and machine["ends"] <= now
-        machines[machine["owner_id"]].append({**machine, "state": State.EXPIRED.value} if has_expired else machine)
+        machines[machine["owner_id"]].append(_marked_if_expired(machine, now))
         names[machine["owner_id"]] = machine["owner"]
-    uses = Counter(names.values())
+    people_per_name = Counter(names.values())
 
     def row(id_: str, name: str) -> PersonRow:
         present = [machine for machine in machines[id_] if not has_departed(machine)]
@@ -74,7 +76,7 @@ def list_people(ask: Ask, mesh: str) -> People:
         return {
             "id": id_,
             "name": name,
-            "title": name if uses[name] == 1 else f"{name} ({id_})",
+            "title": name if people_per_name[name] == 1 else f"{name} ({id_})",
             "signs_in": id_.startswith(SIGNED_IN),
             "machines": machines[id_],
             "tokens": tokens[id_],
@@ -83,7 +85,14 @@ def list_people(ask: Ask, mesh: str) -> People:
             "admin_roles": roles[id_],
         }
 
-    return {"owners": sorted((row(*each) for each in names.items()), key=lambda each: each["title"])}
+    rows = [row(id_, name) for id_, name in names.items()]
+    return {"owners": sorted(rows, key=lambda each: each["title"])}
+
+
+def _marked_if_expired(machine: OwnedMachine, now: float) -> OwnedMachine:
+    if has_departed(machine) or machine["ends"] is None or machine["ends"] > now:
+        return machine
+    return {**machine, "state": State.EXPIRED.value}
 
 
 def has_departed(machine: OwnedMachine) -> bool:
@@ -106,8 +115,10 @@ def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int, *, from_
         except LocalError as error:
             result["failures"].append(failure_row(machine["name"], error))
         else:
-            result["extended" if granted["changed"] else "unchanged"].append({**machine, "ends": granted["ends"]})
+            group = result["extended"] if granted["changed"] else result["unchanged"]
+            group.append({**machine, "ends": granted["ends"]})
             result["warnings"] += [each for each in granted["warnings"] if each not in result["warnings"]]
+
     if any(_new_duration(token.get("ends"), lasts, from_expiry) for token in access.tokens):
         message = "an open invitation keeps its expiry"
         hint = "extend the access again after the machine has joined"

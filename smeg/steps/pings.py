@@ -22,6 +22,8 @@ from smeg.steps.overlay import Overlay
 
 MAX_PINGED = 8
 """How many members `up` and `rotate-key` ping at most."""
+_REPLY_TIMEOUT = 2
+"""Seconds to wait for each reply."""
 _NO_VERDICT_CODES = ("unknown-node", "ambiguous-node", "documents-lost", "unknown-command")
 """The error codes with which the daemon says that it cannot evaluate the access rules for an address."""
 _SUMMARY = re.compile(r"(\d+) packets transmitted, (\d+) (?:packets )?received")
@@ -43,16 +45,22 @@ class Pinged(Trace, PingSummary):
 def ping_destination(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
     """Ping the destination of a `why` response `count` times, and add the statistics. Without a reply, the notes have
     ping's last error and, given `ask`, a denial by the access rules. Raises `LocalError`: `no-ping`, `not-reached`."""
-    if "interface" not in path and (proxy_socket := Overlay(ask).proxy_socket):
+    proxy_socket = None if "interface" in path else Overlay(ask).proxy_socket
+    if proxy_socket:
         *errors, output = ping_without_kernel(proxy_socket, path, count)
     else:
         done = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=c_locale_environment())
         output = done.stdout.decode(errors="replace")
         errors = done.stderr.decode(errors="replace").splitlines()
+
     result: Pinged = {**path, **parse_ping_summary(output)}
-    if not result["received"] and errors:
+    if result["received"]:
+        return result
+
+    if errors:
         result["notes"] = [*result.get("notes", ()), errors[-1]]
-    if ask is not None and not result["received"] and (denial := denial_of_ping(ask, path)):
+    denial = denial_of_ping(ask, path) if ask is not None else None
+    if denial:
         result["notes"] = [*result.get("notes", ()), denial.message, denial.hint]
     return result
 
@@ -62,8 +70,12 @@ def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
     verdict = None
     with suppress_codes(*_NO_VERDICT_CODES):
         verdict = ask(ALLOWED({"destination": path["destination"], "port": "icmp"}))
-    if not verdict or verdict.get("allowed", True) or all(step["mesh"] != verdict["mesh"] for step in path["steps"]):
+    if not verdict or verdict.get("allowed", True):
         return None
+    is_mesh_on_path = any(step["mesh"] == verdict["mesh"] for step in path["steps"])
+    if not is_mesh_on_path:
+        return None
+
     source = verdict["from"]
     mesh = verdict["mesh"]
     others = "" if verdict["services"] == "nothing" else f"; they allow only {verdict['services']}"
@@ -80,13 +92,18 @@ def ping_without_kernel(proxy_socket: str, path: Trace, count: int) -> Iterator[
     times = []
     began = time.monotonic()
     for number in range(count):
-        time.sleep(max(0, began + number - time.monotonic()))
+        due_at = began + number  # One request per second.
+        time.sleep(max(0, due_at - time.monotonic()))
         try:
-            times.append(1000 * ping_in_mesh(proxy_socket, address, 2, is_self_test=False))
+            times.append(1000 * ping_in_mesh(proxy_socket, address, _REPLY_TIMEOUT, is_self_test=False))
             yield f"reply from {address}: time={times[-1]:.2f} ms"
         except OSError as error:
             yield f"no reply from {address}: {error.strerror or error}"
-    rtts = f", rtt min/avg/max = {min(times):.3f}/{sum(times) / len(times):.3f}/{max(times):.3f} ms" if times else ""
+
+    rtts = ""
+    if times:
+        mean = sum(times) / len(times)
+        rtts = f", rtt min/avg/max = {min(times):.3f}/{mean:.3f}/{max(times):.3f} ms"
     yield f"{count} packets transmitted, {len(times)} received{rtts}"
 
 
@@ -102,7 +119,7 @@ def ping_command(path: Trace, count: int) -> list[str]:
     program = shutil.which("ping")
     if program is None:
         raise LocalError("no-ping", "`ping` is not installed", install_hint("iputils-ping"))
-    return [program, "-n", "-c", str(count), "-W", "2", str(path.get("destination"))]
+    return [program, "-n", "-c", str(count), "-W", str(_REPLY_TIMEOUT), str(path.get("destination"))]
 
 
 def without_repeats(lines: Iterable[bytes]) -> Iterator[bytes]:
@@ -110,7 +127,8 @@ def without_repeats(lines: Iterable[bytes]) -> Iterator[bytes]:
     seen: set[bytes] = set()
     for line in lines:
         text = re.sub(rb"seq=\d+", b"", line)
-        if b"ttl=" in line.lower():
+        is_reply = b"ttl=" in line.lower()
+        if is_reply:
             seen.clear()
         if text not in seen:
             seen.add(text)

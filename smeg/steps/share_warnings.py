@@ -31,7 +31,8 @@ def share_warnings(
         warnings += _duplicate_warnings(shared, site, rows, is_off_link)
         # Another subnet router of the same site reaches the same hosts, so it does not compete.
         competing = [row for row in rows if is_off_link or row["site"] != site]
-        warnings += (warning for each in (shared, *mapped) for warning in _more_specific_warning(each, competing))
+        for network in (shared, *mapped):
+            warnings += _more_specific_warning(network, competing)
     return warnings
 
 
@@ -59,7 +60,9 @@ def _duplicate_warnings(
     mesh = winning_routers[0]["mesh"]
     # The warning about the default route has the better hint.
     hint = "" if is_off_link else _duplicate_hint(winning_routers[0])
-    if network.version == 6 or winning_site == site:
+
+    is_redundant = network.version == 6 or winning_site == site
+    if is_redundant:
         if is_off_link:
             message = f"members of {mesh} may then route {network} through this machine instead of {names}"
             yield Problem("displaces-share", message)
@@ -77,9 +80,11 @@ def _more_specific_warning(network: Network, rows: Collection[ShareRow]) -> Iter
     """Warn if the subnet lies within a wider shared subnet, and would take its traffic by longest prefix match."""
     covering: dict[Network, list[ShareRow]] = {}
     for row in rows:
-        for wider in (ip_network(each) for each in (row["network"], row["range"]) if each):  # Real and mapped subnet.
+        real_and_mapped = [each for each in (row["network"], row["range"]) if each]
+        for wider in map(ip_network, real_and_mapped):
             if network.network_address in wider and wider.prefixlen < network.prefixlen:
                 covering.setdefault(wider, []).append(row)
+
     is_new = not any(ip_network(row["network"]) == network for row in rows)
     if covering and is_new:
         wider = max(covering, key=lambda each: each.prefixlen)

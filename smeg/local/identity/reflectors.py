@@ -25,6 +25,8 @@ DIAL_DIRECTLY_FOR = 60.0
 
 
 class ReflectorChoice(Behaviour):
+    """Tells the check for duplicates whom to contact: the reflectors, and the endpoints of a foreign record."""
+
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._monitored: tuple[NodeKey, ...] = ()
@@ -65,9 +67,11 @@ class ReflectorChoice(Behaviour):
             self._foreign_endpoints = ()
         if stored.stale:  # The saved state is from a backup and has not caught up, so its restore time is not final.
             return []
+
         if self._reflectors is None:
             self._reflectors = self._choose()
         contacts = tuple(self._reflectors)
+
         own_endpoints = publisher.writer.wanted.gossip  # Those for this node's next record.
         direct = tuple(each for each in self._foreign_endpoints if each not in own_endpoints)
         if direct and self._context.directory.members.rings.is_peer(self._context.directory.own):
@@ -81,5 +85,10 @@ class ReflectorChoice(Behaviour):
         members = self._context.directory.members
         monitored = (members[key] for key in self._monitored if key in members)
         eligible = [member for member in monitored if member.record.protocol >= Since.DUPLICATE_CHECK]
-        chosen = sorted(eligible, key=lambda member: (member.role is not Role.PEER, member.key))[:MAX_REFLECTORS]
-        return [Contact(each.certified.curve, each.record.gossip if each.role is Role.PEER else ()) for each in chosen]
+        eligible.sort(key=lambda member: (member.role is not Role.PEER, member.key))
+
+        contacts = []
+        for member in eligible[:MAX_REFLECTORS]:
+            endpoints = member.record.gossip if member.role is Role.PEER else ()
+            contacts.append(Contact(member.certified.curve, endpoints))
+        return contacts

@@ -57,8 +57,12 @@ def setting_value(name: str, reason: str) -> bytes:
 def name_and_reason(value: bytes) -> tuple[str, str]:
     """The inverse of `setting_value`. Both are empty in a value from release 1.4."""
     match = _SETTING_VALUE.fullmatch(value.decode(errors="replace"))
-    name, reason = match.groups(default="") if match else ("", "")
-    return name, reason if reason.isprintable() else ""
+    if match is None:
+        return "", ""
+    name, reason = match.groups(default="")
+    if not reason.isprintable():
+        return name, ""
+    return name, reason
 
 
 def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
@@ -80,10 +84,13 @@ def evicted_by_annexes(
     """The WireGuard keys of all devices that are evicted by annexes of `members`. `wall` is in seconds since 1970."""
     bodies = (annex.body for node, annex in annexes_with_label(annexes, LABEL).items() if node in members)
     keys: set[bytes] = set()
-    for each in filter(None, (_read_annex(mesh, body) for body in bodies)):
-        is_removed = any(each.admin.key == key and each.admin.serial <= serial for key, serial in removed)
-        if each.admin.grant.expires > wall and not is_removed:
-            keys |= each.devices
+    for body in bodies:
+        found = _read_annex(mesh, body)
+        if found is None:
+            continue
+        is_removed = any(found.admin.key == key and found.admin.serial <= serial for key, serial in removed)
+        if found.admin.grant.expires > wall and not is_removed:
+            keys |= found.devices
     return frozenset(keys)
 
 

@@ -1,7 +1,7 @@
 """Holds the annexes of all nodes of a mesh in an immutable table, indexed by node and by label.
 
-With IPv4 or access rules every member has an annex, but only a few share subnets, serve devices or advertise routes.
-The label index finds those few without a scan.
+An *annex* is a signed document that a node gossips under a label. With IPv4 or access rules every member has one, but
+only a few share subnets, serve devices or advertise routes. The label index finds those few without a scan.
 """
 
 from __future__ import annotations
@@ -40,9 +40,14 @@ class AnnexTable(TrackedMap[NodeKey, Map[str, Annex]]):
         by_label = self.by_label
         for label, annex in changed.items():
             by_node: Map[NodeKey, Annex] = by_label.get(label, Map())
-            of_node = of_node.delete(label) if annex is None else of_node.set(label, annex)
-            by_node = by_node.delete(node) if annex is None else by_node.set(node, annex)
+            if annex is None:
+                of_node = of_node.delete(label)
+                by_node = by_node.delete(node)
+            else:
+                of_node = of_node.set(label, annex)
+                by_node = by_node.set(node, annex)
             by_label = by_label.set(label, by_node) if by_node else by_label.delete(label)
+
         result = super().change({node: of_node or None})
         if result is not self:
             result.by_label = by_label

@@ -66,9 +66,11 @@ class NameResolver(Generic[T_co]):
         text = canonical(text)
         by_id = list(self._id_matches(text))
         by_name = self._by_name.get(text, [])
+
         is_long_id_prefix = bool(by_id) and len(text) >= SHORT_ID_LENGTH
         if is_long_id_prefix or _WHOLE_ID.fullmatch(text):
             return [each.value for each in by_id]
+
         if len(text) >= MIN_ID_PREFIX:
             found = by_name + [each for each in by_id if text not in each.names]
         else:
@@ -92,9 +94,15 @@ def canonical(text: str) -> str:
 
 def owner_of_id(keys: Sequence[NodeKey], text: str) -> NodeKey | None:
     """The node that a text matches by rule 1, found by binary search in the sorted `keys`."""
-    lowest = lowest_key_with_id(text) if len(text) >= SHORT_ID_LENGTH else None
-    at = len(keys) if lowest is None else bisect_left(keys, lowest)
-    return keys[at] if at < len(keys) and id_prefix_matcher(text)(keys[at]) else None
+    if len(text) < SHORT_ID_LENGTH:
+        return None
+    lowest = lowest_key_with_id(text)
+    if lowest is None:
+        return None
+    at = bisect_left(keys, lowest)
+    if at < len(keys) and id_prefix_matcher(text)(keys[at]):
+        return keys[at]
+    return None
 
 
 def names_of(member: Member) -> tuple[str, ...]:
@@ -109,7 +117,9 @@ def member_candidates(members: Mapping[NodeKey, Member], rank: int = 0) -> Itera
 def ambiguous_name_error(text: str, candidates: Sequence[str]) -> LocalError:
     """The error for a text with several matches. Each candidate has to show an id or an address."""
     more = len(candidates) - MAX_CANDIDATES
-    listed = ", ".join(sorted(candidates)[:MAX_CANDIDATES]) + (f" and {more} more" if more > 0 else "")
+    listed = ", ".join(sorted(candidates)[:MAX_CANDIDATES])
+    if more > 0:
+        listed += f" and {more} more"
     return LocalError("ambiguous-node", f"{text!r} could be any of {listed}", "use the id, or the address of a device")
 
 
@@ -126,5 +136,6 @@ def unknown_node(text: str, hint: str = "`smeg-cli members` lists them", names: 
 
 def suggestion(text: str, names: Iterable[str]) -> str:
     """A "did you mean" prefix for a hint, if one of the names is similar to the text. Otherwise empty."""
-    closest = get_close_matches(text.lower()[:_MAX_COMPARED_CHARACTERS], set(names) - {text}, 1, _MIN_SIMILARITY)
+    typed = text.lower()[:_MAX_COMPARED_CHARACTERS]
+    closest = get_close_matches(typed, set(names) - {text}, n=1, cutoff=_MIN_SIMILARITY)
     return f"did you mean {closest[0]}? " if closest else ""

@@ -30,7 +30,7 @@ from smeg.replacing import replace
 MAX_HOPS = 16
 _HOP = struct.Struct(f">{MESH_ID_BYTES}s{KEY_BYTES}sBBBI")
 HOP_BYTES = _HOP.size + 2 + SIGNATURE_BYTES
-"""Bytes of a hop without names."""
+"""Bytes of a hop whose two names are empty. Each still has its length byte."""
 MAX_NAME = 63
 MAX_ROUTE_BYTES = 5600
 """The limit for all routes of one advertisement, which has to fit into a document. With short names it allows about
@@ -113,7 +113,8 @@ GrantLookup = Callable[[str, NodeKey], Grant | None]
 def sign_route(route: AdvertisedRoute, prefix: IPv6Network, into: str, seed: Secret) -> AdvertisedRoute:
     """Sign the last hop, which is this node's own."""
     *before, own = route.hops
-    signature = sign(seed, own.signed_bytes(prefix, into, before[-1].signature if before else b""))
+    previous_signature = before[-1].signature if before else b""
+    signature = sign(seed, own.signed_bytes(prefix, into, previous_signature))
     return AdvertisedRoute((*before, replace(own, signature=signature)))
 
 
@@ -126,7 +127,8 @@ def pack_routes(routes: Iterable[AdvertisedRoute]) -> bytes:
             hops = route.hops[:length]
             if hops not in numbers:
                 numbers[hops] = len(numbers)
-                entries.append(bytes([numbers[hops[:-1]]]) + hops[-1].pack())
+                parent = numbers[hops[:-1]]
+                entries.append(bytes([parent]) + hops[-1].pack())
     return b"".join(entries)
 
 
@@ -134,6 +136,8 @@ def unpack_routes(raw: bytes) -> tuple[AdvertisedRoute, ...]:
     """Inverse of `pack_routes`. Checks only the form and the limits. Raises `RemoteError`."""
     if not 0 < len(raw) <= MAX_ROUTE_BYTES:
         raise RemoteError("malformed", f"the routes have {len(raw)} bytes, and the limit is {MAX_ROUTE_BYTES}")
+
+    # By number, the hops from the root of the tree to each entry. The leaves are the routes.
     chains: list[tuple[Hop, ...]] = [()]
     parents: set[int] = set()
     at = 0
@@ -174,7 +178,8 @@ def _read_text(raw: bytes, at: int) -> tuple[str, int]:
     length = raw[at] if at < len(raw) else 0
     end = at + 1 + length
     text = raw[at + 1 : end]
-    if end > len(raw) or len(text) > MAX_NAME or not text.isascii() or not text.decode("ascii").isprintable():
+    is_printable = text.isascii() and text.decode("ascii").isprintable()
+    if end > len(raw) or len(text) > MAX_NAME or not is_printable:
         raise RemoteError("malformed", "the name in the hop is cut short, too long or not printable")
     return text.decode("ascii"), end
 
@@ -187,7 +192,9 @@ def check_signed(advertisement: Advertisement, into: str, by: NodeKey) -> None:
         if route.hops[-1].node != by:
             raise RemoteError("forged-way", "the route is advertised by another node")
         is_same_kind = route.hops[0].is_origin == advertisement.routes[0].hops[0].is_origin
-        if len(route.hops) != advertisement.length or not is_same_kind or route.mask & served_parts:
+        is_same_length = len(route.hops) == advertisement.length
+        shared_parts = route.mask & served_parts
+        if not is_same_length or not is_same_kind or shared_parts:
             raise RemoteError("forged-way", "the routes of the advertisement differ in length or kind, or share a part")
         served_parts |= route.mask
         _check_hops(route, advertisement.prefix, into)
@@ -229,6 +236,7 @@ def _entered_meshes(route: AdvertisedRoute, into: str) -> list[str]:
 
 
 def _check_hops(route: AdvertisedRoute, prefix: IPv6Network, into: str) -> None:
+    """Raise `RemoteError` unless the route has no loop, leads to `prefix`, and each hop is signed."""
     first = route.hops[0]
     entered = _entered_meshes(route, into)
     crossed = [hop.mesh for hop in route.hops if not hop.is_origin] + [into]
@@ -237,6 +245,7 @@ def _check_hops(route: AdvertisedRoute, prefix: IPv6Network, into: str) -> None:
         raise RemoteError("looping-way", "the route crosses a mesh twice")
     if not first.is_origin and prefix != overlay_prefix(first.mesh):
         raise RemoteError("forged-way", f"{prefix} is not the prefix of the mesh where its route ends")
+
     before = b""
     mask = ALL_PARTS
     for hop, mesh in zip(route.hops, entered, strict=True):

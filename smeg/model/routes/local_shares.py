@@ -20,6 +20,8 @@ from smeg.replacing import replace
 
 @dataclass(frozen=True, slots=True)
 class LocalShares:
+    """The subnets that this node shares, and their options."""
+
     ipv4: tuple[Share, ...] = ()
     """`Share.range` is set only if the user has chosen the mapped subnet (1:1 NAT). Automatic ones differ per mesh."""
     ipv6: Mapping[IPv6Network, bool] = field(default_factory=dict)
@@ -40,13 +42,15 @@ class LocalShares:
             raise LocalError("too-many-shares", f"a node can share at most {MAX_SHARES} subnets", hint)
         check_shareable(network, site)
         mapped_subnet = _read_range(asked["range"], network) if asked.get("range") else NO_RANGE
+
         if asked.get("both_ways") is True:
             others = replace(others, both_ways=others.both_ways | {network})
         if isinstance(network, IPv6Network):
             return replace(others, ipv6={**others.ipv6, network: masquerades})
         share = Share(network, site, mapped_subnet, masquerades)
         # Repeating a request keeps the order, so that the result compares equal.
-        return replace(others, ipv4=self.ipv4 if share in self.ipv4 else (*others.ipv4, share))
+        ipv4 = self.ipv4 if share in self.ipv4 else (*others.ipv4, share)
+        return replace(others, ipv4=ipv4)
 
     @with_former_keyword(former="asked", present="text")
     def without_share(self, text: str | Mapping[str, object]) -> LocalShares:
@@ -58,7 +62,8 @@ class LocalShares:
 
     def check_is_shared(self, network: IPv4Network | IPv6Network) -> None:
         if self._without(network) == self:
-            known = ", ".join(map(str, [*(each.network for each in self.ipv4), *self.ipv6])) or "none"
+            shared = [*(each.network for each in self.ipv4), *self.ipv6]
+            known = ", ".join(map(str, shared)) or "none"
             raise LocalError("not-shared", f"this node does not share {network}", f"it shares: {known}")
 
     def _without(self, network: IPv4Network | IPv6Network) -> LocalShares:

@@ -32,7 +32,8 @@ class Sites(Struct, frozen=True):
             return mapped
         containing = [network for network in self.first_sites if host.address in network]
         narrowest = max(containing, key=lambda network: network.prefixlen, default=None)
-        return host.address if narrowest is not None and self.first_sites[narrowest] == host.site else None
+        leads_to_its_site = narrowest is not None and self.first_sites[narrowest] == host.site
+        return host.address if leads_to_its_site else None
 
     @property
     def names(self) -> list[str]:
@@ -41,10 +42,13 @@ class Sites(Struct, frozen=True):
     def hosts_at(self, address: IPv4Address) -> list[SubnetHost]:
         """The reachable hosts that have this real address or, if there are none, this mapped address."""
         candidates = (SubnetHost(site, address) for site in self.names)
-        if with_real_address := [each for each in candidates if self.address_of(each) is not None]:
+        with_real_address = [each for each in candidates if self.address_of(each) is not None]
+        if with_real_address:
             return with_real_address
-        return [
-            SubnetHost(site, network[int(address) - int(site_range.network_address)])
-            for (site, network), site_range in self.ranges.items()
-            if address in site_range
-        ]
+
+        with_mapped_address = []
+        for (site, network), site_range in self.ranges.items():
+            if address in site_range:
+                offset = int(address) - int(site_range.network_address)
+                with_mapped_address.append(SubnetHost(site, network[offset]))
+        return with_mapped_address

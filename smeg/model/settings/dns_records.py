@@ -87,6 +87,8 @@ class DnsRecord(Struct, frozen=True):
 
 
 class DnsRecords:
+    """The DNS records of one mesh, sorted by key."""
+
     def __init__(self, records: Iterable[DnsRecord] = ()) -> None:
         self.by_key = {each.key: each for each in sorted(records, key=lambda each: each.key)}
 
@@ -158,7 +160,9 @@ def key_of(text: str, mesh_labels: Collection[str], zone: str) -> str:
     name = domain(text.removeprefix(wildcard))
     if "." not in text:
         return checked_key(name)
-    for mesh_zone in (f"{label}.{apex}" for label in mesh_labels for apex in (zone, DEFAULT_ZONE)):
+
+    mesh_zones = (f"{label}.{apex}" for label in mesh_labels for apex in (zone, DEFAULT_ZONE))
+    for mesh_zone in mesh_zones:
         if name == mesh_zone:
             raise ValueError(f"is {wildcard}{name}, which is the whole zone of the mesh")
         if is_within(name, mesh_zone):
@@ -170,7 +174,8 @@ def checked_key(key: str) -> str:
     """Return `key` if it is in canonical form. Raises `ValueError` otherwise."""
     base = key.removeprefix(WILDCARD)
     is_external = key.endswith(".")
-    if base != (f"{external_domain(base)}." if is_external else domain(base)):
+    canonical = f"{external_domain(base)}." if is_external else domain(base)
+    if base != canonical:
         raise ValueError("is not written in lower case and ASCII")
     if not is_external and len(key) > MAX_INSIDE_LENGTH:
         raise ValueError(f"has more than {MAX_INSIDE_LENGTH} characters before the zone of the mesh")

@@ -29,6 +29,7 @@ from smeg.replacing import replace
 
 _T = TypeVar("_T")
 _MAX_REUSED_BYTES = 1024
+"""The state of a setting is cached between merges only if none of its parts is larger."""
 NamedChange = tuple[str, ChangeId]  # The name of a setting, and one of its changes.
 
 
@@ -72,7 +73,8 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
 
     def derive(self, function: Callable[..., _T], *arguments: Hashable) -> _T:
         """The result of `function(self, *arguments)`, which is computed once, and must not be mutated."""
-        if (key := (function, *arguments)) not in self._derived:
+        key = (function, *arguments)
+        if key not in self._derived:
             self._derived[key] = function(self, *arguments)
         return cast("_T", self._derived[key])
 
@@ -120,8 +122,12 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
         """Admins' signed verdicts on whether a change was dated in the future. One positive verdict suffices."""
         if self.assumed_verdicts is not None:
             return self.assumed_verdicts
-        contexts = (each.setting.causal_context for each in self.versions if each.setting.causal_context is not None)
-        verdicts = sorted(verdict for each in contexts for verdict in each.in_future.items())  # True sorts last.
+        verdicts: list[tuple[ChangeId, bool]] = []
+        for version in self.versions:
+            context = version.setting.causal_context
+            if context is not None:
+                verdicts.extend(context.in_future.items())
+        verdicts.sort()  # True sorts last, so it overwrites False below.
         return {id_: is_in_future for id_, is_in_future in verdicts if id_ in self.changes}
 
     @cached_property
@@ -139,9 +145,10 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
         if not candidate.is_trial:
             return False
         id_ = candidate.change.id
+        if (self.name, id_) in self.clock.expired_trials:
+            return True
         others = (each for each in self.versions if each.change_id != id_ and not each.is_void)
-        has_timed_out = (self.name, id_) in self.clock.expired_trials
-        return has_timed_out or any(has_seen(each.signer_vector, id_) for each in others)
+        return any(has_seen(each.signer_vector, id_) for each in others)
 
     def _rank(self, candidate: ChangeVersion) -> tuple[bool, int, int, bytes]:
         """The last-writer-wins order: the greatest value wins."""
@@ -200,17 +207,22 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
 
 
 def merge_settings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, MergedState]:
-    """Each device has settings of its own. So the states of small, unchanged settings are reused, with their caches."""
+    """The merged state of each setting in the documents, by name.
+
+    There can be many, because each device has settings of its own. So the states of small, unchanged settings are
+    reused, with their caches."""
     listed = list(documents)
     removals = tuple(each for each in listed if isinstance(each, AdminChange) and not each.appoints)
     by_name: dict[str, list[SettingPart]] = {}
     for each in listed:
         if isinstance(each, SettingPart):
             by_name.setdefault(each.setting, []).append(each)
+
     states: dict[str, MergedState] = {}
     for parts in by_name.values():
         is_small = all(len(each.value) <= _MAX_REUSED_BYTES for each in parts)
-        states |= (_merge_or_reuse if is_small else _merge)(tuple(parts), removals, clock)
+        merge = _merge_or_reuse if is_small else _merge
+        states |= merge(tuple(parts), removals, clock)
     return states
 
 

@@ -46,20 +46,25 @@ def ordinary_tags(tags: Iterable[str]) -> list[str]:
 
 def owner_of(tags: Collection[str]) -> Owner | None:
     """The first of `owners_of`, for where only one fits."""
-    if (id_ := min(filter(is_owner_id, tags), default=None)) is None:
+    id_ = min(filter(is_owner_id, tags), default=None)
+    if id_ is None:
         return None
-    names = (tag.removeprefix(NAME) for tag in tags if tag.startswith(NAME) and id_.startswith(SIGNED_IN))
-    return Owner(id_, min(names, default=id_.removeprefix(NAMED)))
+    if not id_.startswith(SIGNED_IN):
+        return Owner(id_, id_.removeprefix(NAMED))
+    names = (tag.removeprefix(NAME) for tag in tags if tag.startswith(NAME))
+    return Owner(id_, min(names, default=id_))
 
 
 def owners_of(tags: Collection[str]) -> list[Owner]:
-    """There are several if admins have set owners concurrently. Each of them has access through the machine.
+    """A machine's owners: several if admins have set them concurrently. Each of them has access through the machine.
 
     The tags do not say which name belongs to which of two people who have signed in, so these go by their ids."""
     ids = sorted(filter(is_owner_id, tags))
     names = [tag.removeprefix(NAME) for tag in tags if tag.startswith(NAME)]
     signed_in = [id_ for id_ in ids if id_.startswith(SIGNED_IN)]
-    known = {signed_in[0]: min(names)} if names and len(signed_in) == 1 else {}
+    known: dict[str, str] = {}
+    if names and len(signed_in) == 1:
+        known[signed_in[0]] = min(names)
     return [Owner(id_, known.get(id_, id_.removeprefix(NAMED))) for id_ in ids]
 
 
@@ -70,7 +75,11 @@ def has_owner(tags: Collection[str], label: str) -> bool:
 
 def is_called(owner: Owner | None, label: str) -> bool:
     """Whether a label is this owner's id or name. Nobody can pose as another by taking an id as a name."""
-    return owner is not None and label == (owner.id if is_owner_id(label) else owner.name)
+    if owner is None:
+        return False
+    if is_owner_id(label):
+        return label == owner.id
+    return label == owner.name
 
 
 def owner_tag(name: str) -> str:

@@ -2,7 +2,7 @@
 
 Each function gets the versions of one setting, the highest number first. Any admin can sign any value, so a value is
 shown only after it was read and checked. A version may be a *copy*, in which a daemon has signed an earlier change
-again under a higher number.
+again under a higher number. All functions share one signature, so some do not use `member_name`.
 """
 
 from __future__ import annotations
@@ -30,6 +30,8 @@ MemberName = Callable[[NodeKey], str]
 
 
 class HistoryLine(Struct, frozen=True):
+    """One line of the audit log."""
+
     signed_version: Setting
     detail: str
     subject: bytes = b""
@@ -68,11 +70,15 @@ def tag_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[
     for each in versions:
         owner = tags.audit_subject_of(each.name)
         granted = signed_tags(each.value)
-        if owner and (each.causal_context is None or each.causal_context.original is None):
-            detail = f"tags: {', '.join(sorted(granted))}" if granted else "no tags"
-            detail = f"for one of its devices, {detail}" if tags.is_device_setting(each.name) else detail
-            key, name = tags.device_in(each.name, each.value)
-            yield HistoryLine(each, detail, owner, device=key, device_name=name, tags=frozenset(granted))
+        has_original = each.causal_context is not None and each.causal_context.original is not None
+        if not owner or has_original:
+            continue
+
+        detail = f"tags: {', '.join(sorted(granted))}" if granted else "no tags"
+        if tags.is_device_setting(each.name):
+            detail = f"for one of its devices, {detail}"
+        key, name = tags.device_in(each.name, each.value)
+        yield HistoryLine(each, detail, subject=owner, device=key, device_name=name, tags=frozenset(granted))
 
 
 def dns_record_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
@@ -88,7 +94,8 @@ def dns_record_lines(versions: Sequence[Setting], member_name: MemberName) -> It
     for write, carriers in containing.items():
         admin, number = write.change
         detail = _describe(write, member_name)
-        if original := next((each for each in carriers if each.by == admin), None):
+        original = next((each for each in carriers if each.by == admin), None)
+        if original:
             yield HistoryLine(original, detail, time_and_number=(write.at, number))
         else:
             yield HistoryLine(carriers[0], f"{detail}, signed again")
@@ -148,8 +155,8 @@ def device_eviction_lines(versions: Sequence[Setting], member_name: MemberName) 
             yield HistoryLine(
                 each,
                 f"{reason}; {detail}" if reason else detail,
-                key,
-                name,
+                subject=key,
+                name=name,
                 device=key,
                 device_name=name.partition(".")[0],
                 summary=reason,
@@ -163,10 +170,10 @@ def limit_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterato
             summary += ", signed again"
         detail = summary.replace("no expiry", "no end")  # Scripts may match the released text.
         if (holder := limits.holder_in(each.name)) is not None:
-            yield HistoryLine(each, detail, holder.node or holder.invite[:PREFIX_BYTES], summary=summary)
+            yield HistoryLine(each, detail, subject=holder.node or holder.invite[:PREFIX_BYTES], summary=summary)
         elif (key := limits.device_key_in(each.name)) is not None:
             detail += f"; device with the WireGuard key {wireguard_text(key)}"
-            yield HistoryLine(each, detail, key, device=key, summary=summary)
+            yield HistoryLine(each, detail, subject=key, device=key, summary=summary)
 
 
 def _describe_limit(limit: Limit) -> str:

@@ -63,6 +63,8 @@ class Importance(Enum):
 
 
 class MeshAndSigners(Struct, frozen=True):
+    """What the functions of a `SettingKind` know about the mesh, besides its settings."""
+
     name: str
     members: Mapping[NodeKey, Member]
     signers: Callable[[Iterable[ChangeVersion]], list[str]]
@@ -113,11 +115,15 @@ def _tags_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem
 
 def _limit_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
     states = (state for name, state in merged_states.items() if name.startswith(limits.PREFIX))
-    if not (contested := {state.name for state in states if limits.has_conflict(state)}):
+    contested = {state.name for state in states if limits.has_conflict(state)}
+    if not contested:
         return None
+
+    # By the name of its setting, the member or device to which a limit applies.
     holders = {limits.Holder.of(each.certified).setting: each.record.name for each in mesh.members.values()}
     holders |= {limits.device_setting_name(device): device.name for device in mesh.devices}
-    if not (names := abridged_list([holders[setting] for setting in contested & holders.keys()])):
+    names = abridged_list([holders[setting] for setting in contested & holders.keys()])
+    if not names:
         return None
     change = f"in {mesh.name}, admins changed the permissions or the expiry of {names} concurrently"
     return LIMIT_CONFLICT.problem(f"{change}, so the stricter change applies")
@@ -130,18 +136,21 @@ def _legacy_tag_values(merged_states: MergedStates, mesh: MeshAndSigners) -> Ite
 
 
 def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
-    records = merged_states.get(name_merging.SETTING)
-    options = merged_states.get(split_dns_options.SETTING)
-    merged = split_dns_options.merge_with_names(
-        records.concurrent if records else (), options.concurrent if options else ()
-    )
-    services = merged_states.get(service_addresses.SETTING)
-    lost = merged.lost | service_addresses.lost_changes(merged, services.concurrent if services else ())
+    records = _concurrent_changes(merged_states, name_merging.SETTING)
+    options = _concurrent_changes(merged_states, split_dns_options.SETTING)
+    merged = split_dns_options.merge_with_names(records, options)
+    services = _concurrent_changes(merged_states, service_addresses.SETTING)
+    lost = merged.lost | service_addresses.lost_changes(merged, services)
     if not lost:
         return None
     names = abridged_list([key.removesuffix(".") for key in lost])
     message = f"in {mesh.name}, admins changed {names} concurrently, so one change is not in force"
     return DNS_RECORDS_CONFLICT.problem(message)
+
+
+def _concurrent_changes(merged_states: MergedStates, name: str) -> Sequence[ChangeVersion]:
+    state = merged_states.get(name)
+    return state.concurrent if state else ()
 
 
 def abridged_list(words: list[str]) -> str:

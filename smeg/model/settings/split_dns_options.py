@@ -57,7 +57,8 @@ def still_needed(records: MergedState, merged: MergedNames, options: Sequence[Ch
 
 
 def _union(concurrent: Sequence[ChangeVersion]) -> OptionsByWrite:
-    return dict(entry for version in concurrent for entry in (unpack(version.setting.value) or {}).items())
+    readable = filter(None, (unpack(version.setting.value) for version in concurrent))
+    return dict(entry for entries in readable for entry in entries.items())
 
 
 def pack(options: OptionsByWrite) -> bytes:
@@ -65,13 +66,15 @@ def pack(options: OptionsByWrite) -> bytes:
     for (key, (admin, version)), each in options.items():
         entry = _Entry(key, admin, version, each.port, each.site)
         if each.second is not None:
-            entry.second, entry.second_port = packed_target(each.second.host), each.second.port
+            entry.second = packed_target(each.second.host)
+            entry.second_port = each.second.port
         entries.append(entry)
     return zlib.compress(msgspec.json.encode(entries))
 
 
 @lru_cache(maxsize=16)
 def unpack(value: bytes) -> OptionsByWrite | None:
+    """The inverse of `pack`. None if the value cannot be read."""
     try:
         text = zlib.decompressobj().decompress(value, name_merging.MAX_UNPACKED)
         entries = msgspec.convert(parse_json(text), list[_Entry])

@@ -30,6 +30,8 @@ WritesByTag = Mapping[str, frozenset[ChangeId]]
 
 
 class MergedTags(Struct, frozen=True):
+    """The state of one member's tags: each granted tag and each tombstone, with the writes behind it."""
+
     granted: WritesByTag
     revoked: WritesByTag
     overruled: frozenset[str] = frozenset()
@@ -48,14 +50,20 @@ class MergedTags(Struct, frozen=True):
         tombstones = self._next_tombstones(tags)
         unchanged = {tag: self.granted[tag] for tag in tags & self.tags}
         unchanged |= {tag: self.revoked[tag] for tag in tombstones if tag in self.revoked}
-        as_json = {tag: [[by.hex(), number] for by, number in sorted(ids)] for tag, ids in sorted(unchanged.items())}
-        return write_tags(tags, admission_id, taken=tombstones, earlier=as_json, **more)
+
+        earlier: dict[str, list[list[str | int]]] = {}
+        for tag, writes in sorted(unchanged.items()):
+            earlier[tag] = [[admin.hex(), number] for admin, number in sorted(writes)]
+        return write_tags(tags, admission_id, taken=tombstones, earlier=earlier, **more)
 
     def _next_tombstones(self, tags: frozenset[str]) -> list[str]:
         """The `MAX_TOMBSTONES` most recently revoked tags after a change to these `tags`, the oldest first."""
-        last_number = {tag: max(number for _, number in self.revoked[tag]) for tag in self.revoked.keys() - tags}
-        old = sorted(last_number, key=lambda tag: (last_number[tag], tag))
-        return [*old, *sorted(self.tags - tags)][-MAX_TOMBSTONES:]
+        last_number: dict[str, int] = {}
+        for tag in self.revoked.keys() - tags:
+            last_number[tag] = max(number for _, number in self.revoked[tag])
+        still_revoked = sorted(last_number, key=lambda tag: (last_number[tag], tag))
+        newly_revoked = sorted(self.tags - tags)
+        return [*still_revoked, *newly_revoked][-MAX_TOMBSTONES:]
 
 
 def write_tags(tags: Iterable[str], admission_id: bytes | None, **more: object) -> bytes:
@@ -82,23 +90,36 @@ def merge(concurrent: Sequence[ChangeVersion], admission_id: bytes | None) -> Me
     if all(each.change.is_legacy for each in concurrent):
         # Like release 1.2, use only the winner (the first): there may be no admin online to sign a merge for it.
         concurrent = concurrent[:1]
-    contents = ((each.change, _parse_for_admission(each.setting.value, admission_id)) for each in concurrent)
-    versions = [(change, _read(change, content)) for change, content in contents if content is not None]
-    if len(versions) < 2:
-        return next((tags for _, tags in versions), None)
+
+    versions: list[tuple[SettingChange, MergedTags]] = []
+    for version in concurrent:
+        content = _parse_for_admission(version.setting.value, admission_id)
+        if content is not None:
+            versions.append((version.change, _read(version.change, content)))
+    if not versions:
+        return None
+    if len(versions) == 1:
+        _, only = versions[0]
+        return only
+
     granted = _surviving_writes([(change, each.granted) for change, each in versions])
     revoked = _surviving_writes([(change, each.revoked) for change, each in versions])
     # Release 1.2 grants all tags anew with every change, so its grants are no sign of a conflict.
     legacy = {change.id for change, _ in versions if change.is_legacy}
     overruled = frozenset(tag for tag in revoked if granted.get(tag, frozenset()) - legacy)
-    return MergedTags({tag: ids for tag, ids in granted.items() if tag not in revoked}, revoked, overruled)
+    still_granted = {tag: ids for tag, ids in granted.items() if tag not in revoked}
+    return MergedTags(still_granted, revoked, overruled)
 
 
 def _surviving_writes(versions: Sequence[tuple[SettingChange, WritesByTag]]) -> WritesByTag:
     """The writes that no version has overwritten: each version either repeats them or has not seen them."""
 
     def survives(tag: str, write: ChangeId) -> bool:
-        return all(write in others.get(tag, ()) or not has_seen(change.seen, write) for change, others in versions)
+        for change, its_writes in versions:
+            is_repeated = write in its_writes.get(tag, ())
+            if not is_repeated and has_seen(change.seen, write):
+                return False
+        return True
 
     found: dict[str, frozenset[ChangeId]] = {}
     for _, writes in versions:
@@ -118,13 +139,15 @@ def _parse_for_admission(value: bytes, admission_id: bytes | None) -> dict[str, 
 
 
 def _read(change: SettingChange, content: Mapping[str, Any]) -> MergedTags:
+    """The state in one version. A tag without `earlier` writes was written by this version's own change."""
     earlier = content["earlier"] if isinstance(content.get("earlier"), dict) else {}
     tags = _printable_tags(content["tags"])
 
     def writes(of_tags: Iterable[str]) -> WritesByTag:
         return {tag: _change_ids(earlier.get(tag)) or frozenset([change.id]) for tag in of_tags}
 
-    return MergedTags(writes(tags), writes(_printable_tags(content.get("taken")) - tags))
+    tombstones = _printable_tags(content.get("taken")) - tags
+    return MergedTags(granted=writes(tags), revoked=writes(tombstones))
 
 
 def _printable_tags(items: object) -> frozenset[str]:

@@ -47,10 +47,10 @@ class DaemonReport(Struct, frozen=True):
 
 def describe_findings(findings: Sequence[Finding]) -> list[str]:
     """One line for each finding of the new member, with its hint."""
-    lines = [
-        "; ".join([*_messages("it reports", [each]), *_hints("on that machine", [each])])
-        for each in findings[:MAX_FINDINGS]
-    ]
+    lines = []
+    for finding in findings[:MAX_FINDINGS]:
+        parts = [*_messages("it reports", [finding]), *_hints("on that machine", [finding])]
+        lines.append("; ".join(parts))
     return [*lines, *_omitted_line("it reports", findings)]
 
 
@@ -63,6 +63,8 @@ def unreachable_error(
     knows_cause = bool(local_causes or remote.without_symptoms().problems)
     # A symptom's hint is to open ports on the other members. That is needless if the new member accepts connections.
     remote_advice = remote.without_symptoms() if port_advice else remote
+    shown_port_advice = port_advice if is_port_closed or not knows_cause else ()
+
     messages = [
         observation,
         *_messages("it reports", remote.problems),
@@ -72,7 +74,7 @@ def unreachable_error(
     hints = [
         *_hints("on that machine", remote_advice.problems),
         *_hints("on this machine", local_causes),
-        *(port_advice if is_port_closed or not knows_cause else ()),
+        *shown_port_advice,
         *_hints("on that machine", remote_advice.notes),
     ]
     advice = "\n".join(hints or ["run `smeg-cli doctor` on both machines"])

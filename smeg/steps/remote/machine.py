@@ -168,10 +168,12 @@ class RemoteMachine:
 
     def _use_password(self, ask_password: AskPassword, last_attempt: Output) -> None:
         for _ in range(_PASSWORD_ATTEMPTS):
-            if (password := ask_password(self.connection.label)) is None:
+            password = ask_password(self.connection.label)
+            if password is None:
                 hint = "run this at a terminal to type a password, or log in as root"
                 raise LocalError("needs-root", f"sudo refuses: {last_attempt.reason}", hint)
-            self._sudo, self._password_line = ["sudo", "-k", "-S", "-p", ""], f"{password}\n".encode()
+            self._sudo = ["sudo", "-k", "-S", "-p", ""]  # Read the password from standard input, without a prompt.
+            self._password_line = f"{password}\n".encode()
             # Send no marker here: after a wrong password, sudo would read it as a second attempt.
             last_attempt = self.connection.run(self._as_root("true"), self._password_line)
             if not last_attempt.status:
@@ -206,13 +208,15 @@ class RemoteMachine:
         if output.status:
             raise LocalError("remote-failed", f"cannot unpack smegmesh in /var/tmp: {output.reason}")
         # Validate the path, because root will run and delete its contents.
-        if not _UPLOAD_PATH.fullmatch(folder := output.text.strip()):
+        folder = output.text.strip()
+        if not _UPLOAD_PATH.fullmatch(folder):
             message = f"expected the upload folder from that machine, but got {short_repr(folder)}"
             raise LocalError("remote-failed", message)
         return folder
 
     def delete(self, upload: str) -> None:
-        if (output := self._run(["rm", "-rf", upload])).status:
+        output = self._run(["rm", "-rf", upload])
+        if output.status:
             raise LocalError("remote-failed", f"cannot delete {upload}: {output.reason}")
 
     def check_sources(self, upload: str) -> SourceBuildCheck:
@@ -274,16 +278,24 @@ def _values_by_key(text: str) -> defaultdict[str, list[str]]:
     if len(text) > _MAX_CHECK_CHARACTERS or "\0" in text:
         raise ValueError("its answer is too long, or is not text")
     values: defaultdict[str, list[str]] = defaultdict(list)
-    for key, _, value in (line.partition("=") for line in text.splitlines()):
+    for line in text.splitlines():
+        key, _, value = line.partition("=")
         values[key].append(value)
     return values
 
 
 def _script_error(code: str, summary: str, output: Output) -> LocalError:
     """The failure of one of smegmesh's scripts, with the script's own reason and hints."""
-    lines = output.reason.splitlines()
-    hint = "; ".join(dict.fromkeys(line.removeprefix("hint: ") for line in lines if line.startswith("hint: ")))
-    reason = "\n".join(line.removeprefix("error: ") for line in lines if not line.startswith(("hint: ", "done: ")))
+    hints = []
+    reasons = []
+    for line in output.reason.splitlines():
+        if line.startswith("hint: "):
+            hints.append(line.removeprefix("hint: "))
+        elif not line.startswith("done: "):
+            reasons.append(line.removeprefix("error: "))
+
+    hint = "; ".join(dict.fromkeys(hints))
+    reason = "\n".join(reasons)
     return LocalError(code, f"{summary}: {reason}", _on_that_machine(hint))
 
 

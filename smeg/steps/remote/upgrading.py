@@ -62,6 +62,7 @@ def plan(info: MachineInfo, builds: Builds) -> Outcome:
     if info.is_pending:
         hint = f"try again later: {AUTO_ROLLBACK_NOTE}"
         raise LocalError("upgrade-pending", "an earlier upgrade is not confirmed", hint)
+
     build = builds.for_architecture(info.processor, info.release_blockers)  # Blockers rule out a self-contained build.
     new = build.manifest
     if old.source == new.source:  # The hashes of their sources.
@@ -79,12 +80,15 @@ def plan(info: MachineInfo, builds: Builds) -> Outcome:
         hint = f"give --from-source to build smegmesh there, with the Python of that system; {advice}"
         raise LocalError("package-needed", message, hint)
     info.check_installable()
+
     method = ", built from the sources" if build.is_sources else ""
     return Outcome("planned", f"from {old.full_version} to {new.full_version}{method}")
 
 
 @dataclass(frozen=True, slots=True)
 class Upgrader:
+    """Upgrades the members of one mesh, one per call."""
+
     own: LocalNode
     builds: Builds
     mesh: str  # The id of the mesh.
@@ -100,10 +104,10 @@ class Upgrader:
             connection = self.log_in(member)
         except LocalError as error:
             userspace = member.get("userspace")
-            if error.problem.code == "ssh-failed" and userspace and _SSH_PORT not in userspace["published"]:
-                return Outcome(
-                    "skipped", f"it uses userspace networking, and does not publish port {_SSH_PORT}; upgrade it there"
-                )
+            is_ssh_unpublished = userspace and _SSH_PORT not in userspace["published"]
+            if error.problem.code == "ssh-failed" and is_ssh_unpublished:
+                reason = f"it uses userspace networking, and does not publish port {_SSH_PORT}; upgrade it there"
+                return Outcome("skipped", reason)
             if error.problem.code in ("ssh-denied", "ssh-failed"):
                 return Outcome("unreachable", error.problem.message)
             raise
@@ -150,6 +154,7 @@ class Upgrader:
         except SmegError:
             stager.discard(upload)
             raise
+
         try:
             progress("installing")
             machine.install(upload, "upgrade", progress)
@@ -177,10 +182,14 @@ class Upgrader:
                 last_failure = time.monotonic()
                 reason = error.problem.message
                 continue
-            if new := [text for key, text in self._problems(status).items() if key not in baseline]:
+            new_problems = [text for key, text in self._problems(status).items() if key not in baseline]
+            if new_problems:
                 last_failure = time.monotonic()
-                reason = "; ".join(new)
-            elif min(status.uptime, time.monotonic() - last_failure) >= _STABLE_SECONDS:
+                reason = "; ".join(new_problems)
+                continue
+
+            stable_for = min(status.uptime, time.monotonic() - last_failure)
+            if stable_for >= _STABLE_SECONDS:
                 return status
         hint = "on that machine, `journalctl -u smeg-node` shows the log"
         raise LocalError("upgrade-failed", f"with the new version, {reason}", hint)
