@@ -41,7 +41,9 @@ class DirectProber:
         tcp_initiators = planner.wireguard_keys(planner.tcp.accepted).values()
         answer_only: tuple[Endpoint, ...] = ()
         targets = dict.fromkeys(tcp_initiators, answer_only)
-        for key, wireguard in planner.wireguard_keys(self.awaiting_direct_path() | self._udp.answering_by_udp).items():
+        # The order decides that of the probes, so it must not depend on the hash seed.
+        probed = sorted(self.awaiting_direct_path() | self._udp.answering_by_udp)
+        for key, wireguard in planner.wireguard_keys(probed).items():
             targets[wireguard] = planner.endpoints.resolved_candidates(planner.view.members[key], planner.view, now)
         self._probes.set_members(targets, now)
 
