@@ -37,6 +37,8 @@ ListSuspectChains = Callable[[str, Collection[int]], Sequence[str]]
 
 
 class _Flow(Struct, frozen=True):
+    """One kind of traffic that is counted. `selector` is its nftables match, and `kind` the problem of its loss."""
+
     name: str
     hook: str
     selector: str
@@ -59,7 +61,8 @@ _FLOWS = (
 
 
 def counting_chains(hook: str) -> Chains:
-    """Every packet passes four of these, so it leaves each at its counter. `accept` ends only that chain."""
+    """One chain for each of `_POINTS`. Every packet passes all four, so each rule accepts right after it has counted.
+    `accept` ends only that chain."""
     counted = [(flow, family) for family in (6, 4) for flow in _FLOWS if flow.hook == hook]
     for point, priority in _POINTS.items():
         rules = (
@@ -78,6 +81,8 @@ class _Drops(Struct, frozen=True):
 
 
 class DropMonitor:
+    """Reports a flow whose packets keep being dropped while none of them passes."""
+
     def __init__(self) -> None:
         self._drops: dict[tuple[_Flow, int], _Drops] = {}
         """By flow and family, the drops since a packet has last passed."""
@@ -100,7 +105,8 @@ class DropMonitor:
     def problems(self, list_suspects: ListSuspectChains, now: float) -> Iterator[Problem]:
         persistent = [key for key, drops in self._drops.items() if drops.is_persistent(now)]
         for flow in _FLOWS:
-            if families := [family for family in (4, 6) if (flow, family) in persistent]:
+            families = [family for family in (4, 6) if (flow, family) in persistent]
+            if families:
                 versions = " and ".join(f"IPv{family}" for family in families)
                 message = f"another firewall drops the {versions} {flow.description}"
                 commands = ", ".join(f"`{each}`" for each in list_suspects(flow.hook, families))

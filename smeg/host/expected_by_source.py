@@ -21,6 +21,7 @@ from smeg.model.tunnels.interface import DIRECT_MARK, SHARED_MARK
 from smeg.replacing import replace
 
 MAX_SOURCES = 32
+"""The most source addresses that are sampled for forwarded packets."""
 
 
 def expected_by_source(layout: Layout, working: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
@@ -35,7 +36,8 @@ def _from_lans(layout: Layout, into_meshes: Collection[ExpectedRoute]) -> Iterat
     """Packets that this host forwards. A *gateway LAN* is a LAN for which this host is configured as the router."""
     forwarding = ForwardingPlan(layout, is_filtered=True)  # Assume that the main nftables table has loaded.
     gateway_lans = {family: forwarding.gateway_lans(family) for family in (4, 6)}
-    for (source, interface), expected in product(islice(_sources_with_interface(layout), MAX_SOURCES), into_meshes):
+    sources = islice(_sources_with_interface(layout), MAX_SOURCES)
+    for (source, interface), expected in product(sources, into_meshes):
         is_same_family = source.version == expected.packet.destination.version
         is_gateway_lan = interface in gateway_lans[source.version]
         if is_same_family and _should_enter_mesh(source, is_gateway_lan, expected.goal, layout):
@@ -44,11 +46,14 @@ def _from_lans(layout: Layout, into_meshes: Collection[ExpectedRoute]) -> Iterat
 
 
 def _from_mesh_addresses(layout: Layout, into_meshes: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
+    """Packets that this host sends into a mesh, from each of its addresses in that mesh."""
     for mesh, expected in product(layout.meshes, into_meshes):
         networks = list(_mesh_networks(mesh).values())
-        if expected.network in (*networks, *mesh.bridged, *mesh.remote_subnets):
-            own = (each for each in layout.facts.mesh_addresses if _is_in(each, networks))
-            for address in (each for each in own if each.version == expected.packet.destination.version):
+        goes_into_this_mesh = expected.network in (*networks, *mesh.bridged, *mesh.remote_subnets)
+        if not goes_into_this_mesh:
+            continue
+        for address in layout.facts.mesh_addresses:
+            if _is_in(address, networks) and address.version == expected.packet.destination.version:
                 yield replace(expected, packet=replace(expected.packet, source=address))
 
 
@@ -64,10 +69,12 @@ def _from_members(layout: Layout) -> Iterator[ExpectedRoute]:
 
 
 def _mesh_networks(mesh: MeshOnHost) -> dict[int, Network]:
+    """By IP version."""
     return {6: mesh.overlay} if mesh.address is None else {6: mesh.overlay, 4: mesh.address.network}
 
 
 def _sources_with_interface(layout: Layout) -> Iterator[tuple[Address, str]]:
+    """Sample addresses of other hosts, each with the interface on which its packets would arrive."""
     facts = layout.facts  # A snapshot of the kernel's network state.
     rule_sources = (rule.source for each in facts.foreign_rules.values() for rule in each.listed if rule.source)
     own = [address for link in facts.links for address in link.addresses]
@@ -80,12 +87,15 @@ def _sources_with_interface(layout: Layout) -> Iterator[tuple[Address, str]]:
 
 def link_at(address: Address, facts: HostFacts) -> str:
     """The interface that is directly connected to `address`; empty if there is none."""
-    found = ((each.network.prefixlen, link.name) for link in facts.links for each in link.addresses
-             if address in each.network)  # fmt: skip
-    return max(found, default=(0, ""))[1]
+    matches: list[tuple[int, str]] = []
+    for link in facts.links:
+        matches += [(each.network.prefixlen, link.name) for each in link.addresses if address in each.network]
+    _longest_prefix, interface = max(matches, default=(0, ""))
+    return interface
 
 
 def _interface_towards(address: Address, facts: HostFacts) -> str:
+    """The interface of the main table's best route to `address`; empty if there is none, or it is smegmesh's own."""
     routes = (each for each in facts.routes if each.table == MAIN_TABLE and address in each.prefix)
     route = max(routes, key=lambda each: (each.prefix.prefixlen, -each.metric), default=None)
     return route.interface if route is not None and not route.is_own else ""

@@ -55,9 +55,11 @@ MAX_SOURCES = 64
 
 
 def ipv6_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
+    """The rules of the table above that this host needs now."""
     yield from own_address_rules(layout)
     expects_routes = layout.has_kill_switch or any(network.version == 6 for network in layout.remote_subnets)
-    if expects_routes or layout.facts.ipv6_tables & {UNMARKED_TABLE, OVERLAY_TABLE}:
+    has_routes = bool(layout.facts.ipv6_tables & {UNMARKED_TABLE, OVERLAY_TABLE})
+    if expects_routes or has_routes:
         yield TO_OVERLAY_TABLE
         yield RoutingRule(HOST_ROUTES_RULE, MAIN_TABLE, suppress=0)
         yield from _gossip_rules(gossip_ports)

@@ -18,6 +18,8 @@ GRACE_SECONDS = 30.0
 
 
 class JoinGrace:
+    """Knows when this node joined each mesh. For `GRACE_SECONDS` after that, a refusal may be temporary."""
+
     def __init__(self) -> None:
         self._by_interface: dict[str, m.MeshStarted] = {}
         self._facts: dict[str, MeshFacts] = {}
@@ -34,18 +36,21 @@ class JoinGrace:
     def retry_until(
         self, destinations: Iterable[tuple[str, IPv4Address | IPv6Address]], port: int, now: float
     ) -> float:
-        """Each destination has its interface. Only a connection that this node's copy of the ACL allows is retried."""
+        """The time until which to retry, or `-inf` for not at all. Each destination has its interface. Only a
+        connection that this node's copy of the ACL allows is retried."""
         for interface, address in destinations:
             started = self._by_interface.get(interface)
             if started is None or started.joined_at is None or now >= started.joined_at + GRACE_SECONDS:
                 continue
-            if (facts := self._facts.get(started.mesh)) and _has_rule_for(facts, started.address, str(address), port):
+            facts = self._facts.get(started.mesh)
+            if facts and _has_rule_for(facts, started.address, str(address), port):
                 return started.joined_at + GRACE_SECONDS
         return -inf
 
 
 def _has_rule_for(facts: MeshFacts, source: str, destination: str, port: int) -> bool:
-    if (rules := rules_of(facts.settings.rules.setting)).text is None:
+    rules = rules_of(facts.settings.rules.setting)
+    if rules.text is None:
         return False
     evaluator = Evaluator(rules.access(known_entities(facts)), ())
     senders = evaluator.sides_at(ip_network(source), is_source=True)

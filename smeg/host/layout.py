@@ -24,6 +24,9 @@ GLOBAL_FORWARDING = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding
 
 
 class Layout(Struct, frozen=True, dict=True):
+    """Everything that is derived from a host's settings, meshes and network state. *Devices* are plain WireGuard
+    clients, such as phones. A *shared subnet* is a LAN that a member routes for the mesh, as its subnet router."""
+
     settings: HostSettings
     meshes: tuple[MeshOnHost, ...]  # IPv4 is off in those whose network clashes with one of the host.
     facts: HostFacts  # A snapshot of the kernel's network state.
@@ -138,14 +141,21 @@ class Layout(Struct, frozen=True, dict=True):
     def denied_to_exit_users(self) -> list[Network]:
         """The networks that this exit node's users may not reach: private ones, and the IPv6 prefixes of LANs, whose
         hosts rely on their router's firewall. The prefix of an uplink without private IPv4 counts as internet."""
-        lans = (link for link in self.facts.links if 6 not in link.default_routes or _has_private_ipv4(link))
+        lans = []
+        for link in self.facts.links:
+            is_ipv6_uplink = 6 in link.default_routes
+            if not is_ipv6_uplink or _has_private_ipv4(link):
+                lans.append(link)
         return [*NOT_INTERNET, *(each for each in _networks(lans) if each.version == 6)]
 
     def mapped_subnets(self) -> Iterator[tuple[MeshOnHost, Share, IPv4Network]]:
         """Each shared subnet of this host that has a mapped subnet (1:1 NAT), with the mesh and the mapped prefix."""
         for mesh in self.meshes:
             for share in mesh.local_subnets:
-                if mesh.address is not None and (mapped := range_of(mesh.address.network, share)):
+                if mesh.address is None:
+                    continue
+                mapped = range_of(mesh.address.network, share)
+                if mapped:
                     yield mesh, share, mapped
 
     def own_mapped_addresses(self) -> Iterator[tuple[MeshOnHost, IPv4Address]]:
@@ -153,7 +163,8 @@ class Layout(Struct, frozen=True, dict=True):
         for mesh, share, mapped in self.mapped_subnets():
             for address in (each.ip for link in self.facts.links for each in link.addresses):
                 if address in share.network:
-                    yield mesh, mapped[int(address) - int(share.network.network_address)]
+                    offset = int(address) - int(share.network.network_address)
+                    yield mesh, mapped[offset]
 
     def service_addresses(self) -> Iterator[tuple[ServiceAddress, IPv4Address]]:
         """Each service address that this host serves, with the host's own address in that mesh."""
@@ -171,7 +182,9 @@ class Layout(Struct, frozen=True, dict=True):
 
     def addresses_hidden_from(self, mesh: MeshOnHost) -> Iterator[Address]:
         """This host's addresses in other meshes that `mesh` must not reach. Bridging covers only IPv6."""
-        for other in (each for each in self.meshes if each is not mesh):
+        for other in self.meshes:
+            if other is mesh:
+                continue
             if other.address is not None:
                 yield other.address.ip
                 yield from (service.address for service in other.service_addresses)

@@ -41,6 +41,8 @@ _SUCCESS_AFTER_WAITING = _Result(problem=None, timeout=ROUTE_TIMEOUT)
 
 
 class PendingCommands:
+    """Holds each command until the host's setup has succeeded or failed, or its timeout has passed."""
+
     def __init__(self, meshes: HostMeshes) -> None:
         self._meshes = meshes
         self.waiting: list[tuple[m.Request, float]] = []

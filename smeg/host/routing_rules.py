@@ -15,7 +15,8 @@ meshes while they must not be in the main table. `layout.facts` is a snapshot of
 
 WireGuard's own packets have `DIRECT_MARK`, and skip `UNMARKED_TABLE`. nftables (`packet_path.py`) sets `EXIT_MARK` on
 packets that have to use the exit node, and `SHARED_MARK` on those that may go to shared subnets whatever their source.
-`mark=0` selects packets without any mark, and `unmarked=True` all without `DIRECT_MARK`.
+`mark=0` selects packets without any mark, and `unmarked=True` all without `DIRECT_MARK`. `suppress=N` ignores routes
+with a prefix length up to N (`suppress_prefixlength`). *Foreign* rules and VPNs are those of other programs.
 """
 
 from __future__ import annotations
@@ -59,10 +60,11 @@ DEVICE_RULE = 21244
 _AFTER_MAIN = 32770
 _ICMP = 1
 _DHCP_PORTS = {4: (68, 67), 6: (546, 547)}
-_GOSSIP_CLASS = GOSSIP_DSCP << 2
+_GOSSIP_CLASS = GOSSIP_DSCP << 2  # The DSCP is the upper six bits of the traffic class.
 
 
 def routing_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
+    """All rules that the host should have. The functions below leave the IP version of each rule to this one."""
     for family in (4, 6):
         exit_rules = list(_exit_rules(layout, family, gossip_ports))
         mesh_rules = [*_shared_subnet_rules(layout, family), *_preempting_rules(layout, family)]
@@ -78,7 +80,8 @@ def _local_rule(layout: Layout, family: int, rules: Collection[RoutingRule]) -> 
     """Keep `rules` from capturing packets to the host's own addresses. The kernel's rule for them has priority 0, but
     Cilium moves it to 100, and hosts with VRFs to 32765. This one comes as late as possible, behind the VRFs' rules."""
     first = min((rule.priority for rule in rules), default=None)
-    if first is not None and first <= layout.facts.foreign_rules.get(family, ForeignRuleSummary()).local_priority:
+    foreign = layout.facts.foreign_rules.get(family, ForeignRuleSummary())
+    if first is not None and first <= foreign.local_priority:
         yield RoutingRule(first - 1, LOCAL_TABLE)
 
 
@@ -152,7 +155,7 @@ def _unexcepted_public_links(layout: Layout) -> Iterator[IPv4Network]:
         overlapping = [each for each in excepted if each.overlaps(part)]
         if not overlapping:
             yield part
-        elif overlapping[0].prefixlen > part.prefixlen:
+        elif overlapping[0].prefixlen > part.prefixlen:  # Only a piece of it is excepted, so look at its halves.
             parts += part.subnets()
 
 
@@ -177,6 +180,7 @@ def _shared_subnet_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
         return
     for server in collapsed(layout.shadowed_servers, family):  # Own gateways and DNS servers inside such a subnet.
         yield RoutingRule(_NEVER_SHARED, MAIN_TABLE, destination=str(server))
+
     to_subnet = RoutingRule(_SHARED, UNMARKED_TABLE, suppress=0)
     rules = [replace(to_subnet, mark=SHARED_MARK)]
     if family == 4:
@@ -186,6 +190,7 @@ def _shared_subnet_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
         rules += [replace(to_subnet, source=f"{each}/32", mark=0) for each in sources]
         # On a host without a default route, `rp_filter` needs this to find the way back.
         yield RoutingRule(_AFTER_MAIN, UNMARKED_TABLE, suppress=0, unmarked=True)
+
     longest_ignored = MIN_PREFIX_LENGTH - 1 if family == 4 else 0
     for rule in rules:
         yield replace(rule, priority=_OWN_ROUTES, table=MAIN_TABLE, suppress=longest_ignored)
@@ -202,7 +207,8 @@ def _preempting_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
         # All of smegmesh's rules precede the VPN's already. Only the meshes' routes in the main table come too late.
         yield from (RoutingRule(vpn_priority - 1, MAIN_TABLE, suppress=0, destination=each) for each in meshes)
     else:
-        yield from _copied_rules(layout, family, meshes, start=min(vpn_priority - PREEMPTING_PRIORITIES, _NEVER_SHARED))
+        start = min(vpn_priority - PREEMPTING_PRIORITIES, _NEVER_SHARED)
+        yield from _copied_rules(layout, family, meshes, start)
 
 
 def _copied_rules(layout: Layout, family: int, meshes: Collection[str], start: int) -> Iterator[RoutingRule]:

@@ -56,6 +56,8 @@ DryRunTables = Callable[[str], DryRunRulesTable]
 
 
 class _Enforcement(NamedTuple):
+    """The outcome of the last attempt to load the rules."""
+
     version: int = 0  # 0 if the mesh has no rules, or this node has lost them.
     error: str = ""
     fallback: FallbackPolicy = FallbackPolicy.OPEN
@@ -83,10 +85,13 @@ class _CompiledAccess(Struct):
             self.inputs = signed, entities, networks
             access = signed.access(entities)
             self.networks = networks
-            self.targets, self.senders = targets(access, own, networks), senders(access, own, networks)
+            self.targets = targets(access, own, networks)
+            self.senders = senders(access, own, networks)
 
 
 class _Mesh(Struct):
+    """The inputs of one mesh's table, and how far loading and reporting it have got."""
+
     id: str
     access: _CompiledAccess
     facts: MeshFacts
@@ -97,9 +102,9 @@ class _Mesh(Struct):
     former_interface: str = ""
     """During a key rotation, the second interface with the old key. The rules apply to its packets, too."""
     awaits_firewall: bool = False
-    """From `InterfaceReady`."""
+    """Whether the interface starts its tunnels only after `InterfaceFirewalled`."""
     firewalled_interface: str = ""
-    """From `InterfaceFirewalled`."""
+    """The interface that the last `InterfaceFirewalled` has named."""
     is_outdated: bool = True
     paused_until: float = 0.0
     last_sent: tuple[object, ...] = ()
@@ -114,7 +119,9 @@ class _Mesh(Struct):
     report_at: float | None = None
 
     def update_facts(self, facts: MeshFacts) -> None:
-        before, self.facts, self.has_facts = self.facts, facts, True
+        before = self.facts
+        self.facts = facts
+        self.has_facts = True
         if facts.settings is not before.settings:
             self.is_outdated = True
             self.paused_until = 0.0
@@ -158,6 +165,8 @@ class _Mesh(Struct):
 
 
 class Rules(Scheduled):
+    """Keeps the table of each mesh up to date, and reports whether it is in force."""
+
     def __init__(
         self, own: NodeKey, random: Random, stopwatch: Callable[[], float], dry_run: DryRunTables | None = None
     ) -> None:
@@ -182,7 +191,8 @@ class Rules(Scheduled):
                 self._mesh(message.mesh).firewalled_interface = message.interface
             case m.MeshStarted():
                 mesh = self._mesh(message.mesh)
-                mesh.started = mesh.is_outdated = True
+                mesh.started = True
+                mesh.is_outdated = True
             case m.MeshStopped():
                 stopped = self._meshes.pop(message.mesh, None)
                 if stopped is not None and stopped.interface and self._dry_run is not None:
@@ -232,6 +242,7 @@ class Rules(Scheduled):
         return []
 
     def _update(self, mesh: _Mesh, interface: str, now: float) -> Iterator[Message]:
+        """Compile the rules (step 3), and ask for the table to be loaded if it has changed (step 4)."""
         mesh.is_outdated = False
         signed = mesh.rules
         version = mesh.version
@@ -240,12 +251,14 @@ class Rules(Scheduled):
         if has_rules:
             access.update(mesh.id, mesh.facts, signed, self._own)
         allowed = access.targets if has_rules else None  # A mesh without rules allows everything.
+
         ended = self._stopwatch()
         mesh.paused_until = ended + min(PAUSE_AFTER_UPDATE * (ended - now), MAX_PAUSE)
         if self._dry_run is not None:
             self._dry_run(interface).enforce(allowed)
             self._set_enforced(mesh, _Enforcement(version), now)
             return
+
         former = mesh.former_interface
         inputs = interface, former, version, allowed, self._gossip_port, access.networks, access.senders
         if inputs == mesh.last_sent:
@@ -254,6 +267,7 @@ class Rules(Scheduled):
             wanted = open_filter(interface, former)
         else:
             wanted = rules_filter(interface, allowed, self._gossip_port, former, access.networks, access.senders)
+
         number = next(self._sequence_numbers)
         mesh.last_sent = inputs
         mesh.loading = (number, now)
@@ -261,12 +275,15 @@ class Rules(Scheduled):
         yield m.FilterWanted(mesh.id, interface, wanted, number=number, version=version, former_interface=former)
 
     def _on_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> list[Message]:
-        if mesh.loading is not None and mesh.loading[0] == loaded.number:
-            if mesh.paused_until:  # Unless new rules have cancelled the pause, it covers the time of loading, too.
-                mesh.paused_until = now + min(PAUSE_AFTER_UPDATE * (now - mesh.loading[1]), MAX_PAUSE)
-            mesh.loading = None
+        if mesh.loading is not None:
+            awaited_number, requested_at = mesh.loading
+            if loaded.number == awaited_number:
+                if mesh.paused_until:  # Unless new rules have cancelled the pause, it covers the time of loading, too.
+                    mesh.paused_until = now + min(PAUSE_AFTER_UPDATE * (now - requested_at), MAX_PAUSE)
+                mesh.loading = None
         mesh.overdue_at = None if mesh.loading is None else now + LOAD_SECONDS
-        is_interim = loaded.number == 0
+
+        is_interim = loaded.number == 0  # The deny-all table of `_set_interface` has no sequence number.
         # Whether a host needs `nft` at all is decided when its rules are known.
         if loaded.error and not (is_interim and nft_remedy(loaded.error) == "nft_missing"):
             return self._on_failed(mesh, _Enforcement(loaded.version, loaded.error, loaded.fallback), now)
@@ -275,7 +292,7 @@ class Rules(Scheduled):
         return []
 
     def _on_overdue(self, mesh: _Mesh, now: float) -> list[Message]:
-        """The error of an earlier attempt stays, because it says more."""
+        """Count a table that has not loaded in time as failed. The error of an earlier attempt stays: it says more."""
         before = mesh.enforced
         if mesh.firewalled_interface != mesh.interface or before.fallback is FallbackPolicy.NO_TUNNELS:
             fallback = FallbackPolicy.UNKNOWN
@@ -300,4 +317,5 @@ class Rules(Scheduled):
     def _set_enforced(self, mesh: _Mesh, enforced: _Enforcement, now: float) -> None:
         mesh.enforced = enforced
         if enforced != mesh.reported and mesh.report_at is None:
-            mesh.report_at = now + self._random.uniform(0, len(mesh.facts.members) / REPORTS_PER_SECOND)
+            max_delay = len(mesh.facts.members) / REPORTS_PER_SECOND
+            mesh.report_at = now + self._random.uniform(0, max_delay)

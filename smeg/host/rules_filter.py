@@ -78,6 +78,7 @@ def _recover_direction(ifnames: str, subnets: Collection[Network] = ()) -> str:
     into_mesh = f"oifname {ifnames} {MIDSTREAM} ct state new meta mark != {{ {DIRECT_MARK:#x}, {EXIT_MARK:#x} }}"
     unseen = f"{into_mesh} update @unseen {{ {ports} }} drop"
     repeated = f"{MIDSTREAM} {ports} @unseen notrack"
+
     sources = [f"iifname != {MESHES} {family} saddr {networks}" for family, networks in _sets(subnets)]
     chains = [
         ("unseen_own", "output priority filter + 5", [unseen]),
@@ -104,10 +105,12 @@ def rules_filter(
     target_chains = [by_source.entry_chain(f"to{at}", target) for at, target in enumerate(targets)]
     by_destination = _ChainBuilder("reach", "{family} daddr", "th dport")
     sender_chains = _sender_chains(senders, by_destination)
+
     own_chain = next(f"to{at}" for at, target in enumerate(targets) if target.is_self)
     internet = f"to{len(targets) - 1}"
     subnets = [network for target in targets if not target.is_self for network in target.networks]
     to_this_mesh = [f"ct original {family} daddr {networks}" for family, networks in _sets(mesh_networks)]
+
     text = [
         "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
         _recover_direction(ifnames, subnets),
@@ -138,6 +141,7 @@ def _own_egress_rules(senders: Senders) -> list[str]:
 
 
 def _this_host_rules(gossip_port: int, own_chain: str, internet: str) -> Iterator[str]:
+    """For connections to this host. Gossip and smegmesh's own probes pass, whatever the access rules say."""
     yield f"meta l4proto tcp ct original proto-dst {gossip_port} accept" if gossip_port else ""
     yield "meta l4proto icmpv6 jump probes"
     yield f"jump {TARGETS_CHAIN}"
@@ -149,12 +153,17 @@ def _this_host_rules(gossip_port: int, own_chain: str, internet: str) -> Iterato
 def _input_rules(
     ifnames: str, to_this_mesh: Iterable[str], targets: Iterable[Target], subnets: Collection[Network], own_chain: str
 ) -> Iterator[str]:
+    """For packets that arrive at this host. `to_this_mesh` has a match on the mesh's addresses for each IP version."""
     yield f"iifname {ifnames} {REPLY} accept"  # Replies to this host's own connections.
     yield f"iifname {ifnames} goto this_host"
     yield from (f"iifname {MESHES} {REQUEST} {each} goto this_host" for each in to_this_mesh)
+
     from_outside = f'iifname != {MESHES} iifname != "lo" {REQUEST}'
-    for family, addresses in _sets([network for target in targets if target.is_self for network in target.networks]):
-        if sources := dict(_sets(subnets)).get(family):  # From a shared subnet to this host's mesh address.
+    own_networks = [network for target in targets if target.is_self for network in target.networks]
+    subnets_by_family = dict(_sets(subnets))
+    for family, addresses in _sets(own_networks):
+        sources = subnets_by_family.get(family)
+        if sources:  # From a shared subnet to this host's mesh address.
             from_subnet = f"{family} daddr {addresses} {family} saddr {sources} {from_outside}"
             yield f"{from_subnet} ct status dnat jump {TARGETS_CHAIN}"  # A service address has rules of its own.
             yield f"{from_subnet} goto {own_chain}"
@@ -170,7 +179,9 @@ def _forward_rules(
     # A query from this host's LAN uses its exit node, even if it was for a server in a subnet that it shares.
     yield f"iifname != {MESHES} {REQUEST} meta mark {EXIT_MARK:#x} accept"
     yield f"oifname != {MESHES} {REPLY} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept"  # Its reply.
+
     yield f"jump {TARGETS_CHAIN}"
+
     yield f"iifname {ifnames} {REQUEST} oifname != {MESHES} goto {internet}"  # This host is the exit node.
     # This host forwards the traffic of a device, or of its own users, to another exit node.
     yield f"iifname {ifnames} {REQUEST} meta mark {EXIT_MARK:#x} goto {internet}"
@@ -183,6 +194,7 @@ def _forward_rules(
 
 
 def _output_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders) -> list[str]:
+    """For packets that this host sends. A reply is checked like the request that it answers."""
     return [
         f"oifname != {MESHES} accept",
         # With an exit node in use, a reply to the outside still has the output interface of its first route lookup.
@@ -233,6 +245,7 @@ class _ChainBuilder:
         self._chain_names: dict[Sources, str] = {}
 
     def entry_chain(self, name: str, target: Target) -> str:
+        """The chain that accepts what `target` allows, and refuses the rest."""
         rules = [self._jump(target.everything)] if target.everything else []
         if ICMP in target.services:
             rules.append(f"meta l4proto {{ icmp, icmpv6 }} {self._jump(target.services[ICMP])}")
@@ -258,7 +271,8 @@ class _ChainBuilder:
     def _jump(self, sources: Sources) -> str:
         """A jump to the chain that accepts these addresses. The first use creates that chain and its sets."""
         if sources not in self._chain_names:
-            name = self._chain_names[sources] = f"{self._prefix}{len(self._chain_names)}"
+            name = f"{self._prefix}{len(self._chain_names)}"
+            self._chain_names[sources] = name
             self.chains.append(chain(name, self._accept_rules(name, sources)))
         return f"jump {self._chain_names[sources]}"
 
@@ -267,7 +281,8 @@ class _ChainBuilder:
         for version, family in FAMILIES.items():
             networks = [each for each in sources if each.version == version]
             matches = sorted(str(each) for each in networks if each.prefixlen < each.max_prefixlen)
-            if hosts := frozenset(_address(each) for each in networks if each.prefixlen == each.max_prefixlen):
+            hosts = frozenset(_address(each) for each in networks if each.prefixlen == each.max_prefixlen)
+            if hosts:
                 self.sets[f"{name}v{version}"] = hosts
                 matches.append(f"@{name}v{version}")
             yield from (f"{self._address.format(family=family)} {match} accept" for match in matches)

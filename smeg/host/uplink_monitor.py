@@ -16,9 +16,10 @@ from smeg.host.nft_text import FAMILIES, MESHES, NO_HOOK, RECENT_SECONDS, Chains
 SILENT_SECONDS = 10.0
 """The uplink counts as down after requests have continued this long without an answer to any user."""
 MIN_KNOWN_BUCKETS = 3
-EXPIRY_SECONDS, MAX_EXPIRY_SECONDS = 60.0, 900.0
+EXPIRY_SECONDS = 60.0
 """The failure expires this long after the last request, because an exit node without users cannot see a recovery. The
 time doubles whenever the users return and still get no answer."""
+MAX_EXPIRY_SECONDS = 900.0
 _BUCKETS = tuple(f"internet_requests{number}" for number in range(8))
 _KNOWN_BUCKETS = tuple(f"known_{name}" for name in _BUCKETS)
 _ANSWERS = "internet_answers"
@@ -32,13 +33,16 @@ def counting_chains() -> Chains:
     yield "count_known_destinations", NO_HOOK, _counting_rules(_KNOWN_BUCKETS)
     if_known = [f"{_masked('daddr', family)} @answered{family} jump count_known_destinations" for family in FAMILIES]
     yield "count_destinations", NO_HOOK, [*_counting_rules(_BUCKETS), *if_known]
+
     request = f"ct state new iifname {MESHES} daddr != @near"
     count_request = f"{request} oifname != {MESHES} jump count_destinations"
     yield "count_internet_requests", f"filter hook forward priority {_AFTER_ALL_FIREWALLS}", [count_request]
+
     # Without a route, no answer can come. But many exit nodes have none for IPv6, and their users fall back to IPv4.
     without_route = f"meta nfproto ipv4 {request} fib daddr . mark oif missing fib daddr type != local"
     count_unroutable = f"{without_route} jump count_known_destinations"
     yield "count_without_route", "filter hook prerouting priority filter", [count_unroutable]
+
     # A connection is assured after its first packets, so the packets of a download cost nothing here.
     remember_source = [f"update @answered{family} {{ {_masked('saddr', family)} }}" for family in FAMILIES]
     yield "remember_answers", NO_HOOK, ["ct status assured return", *remember_source]
@@ -65,7 +69,7 @@ class UplinkMonitor:
     def __init__(self) -> None:
         self.is_down = False
         self._unanswered_buckets: set[str] = set()
-        self._first_at = self._last_at = 0.0
+        self._first_at = self._last_at = 0.0  # Of the unanswered requests.
         self._answered_at = -inf
         self._backoff = Backoff(first=EXPIRY_SECONDS, longest=MAX_EXPIRY_SECONDS, reset_after=4 * MAX_EXPIRY_SECONDS)
         self._expires_after = EXPIRY_SECONDS
@@ -79,13 +83,19 @@ class UplinkMonitor:
             return
         if now >= self._last_at + self._expires_after:
             self.reset()
-        if buckets := self._relevant_buckets(increments, now):
-            if not self._unanswered_buckets:
-                self._first_at = now
-            self._last_at = now
-            self._unanswered_buckets |= buckets
-            if self._has_enough_buckets() and now - self._first_at >= SILENT_SECONDS and not self.is_down:
-                self.is_down, self._expires_after = True, self._backoff.failed(now)
+
+        buckets = self._relevant_buckets(increments, now)
+        if not buckets:
+            return
+        if not self._unanswered_buckets:
+            self._first_at = now
+        self._last_at = now
+        self._unanswered_buckets |= buckets
+
+        is_silent = self._has_enough_buckets() and now - self._first_at >= SILENT_SECONDS
+        if is_silent and not self.is_down:
+            self.is_down = True
+            self._expires_after = self._backoff.failed(now)
 
     def reset(self) -> None:
         """Discard the unanswered requests so far, and consider the uplink up."""

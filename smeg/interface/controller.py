@@ -78,6 +78,8 @@ class _PlanWaits:
 
 
 class InterfaceController:
+    """Runs the steps above for one interface. `former` is its second interface during a key rotation."""
+
     def __init__(
         self,
         interface: Interface,

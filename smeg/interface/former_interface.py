@@ -104,7 +104,8 @@ class FormerInterface:
         """Remove the interface, even if only the previous daemon has opened it."""
         self._to_remove = self._interface or self._to_remove
         self._interface = None
-        if (interface := self._to_remove) is None:
+        interface = self._to_remove
+        if interface is None:
             return
         self._apply_at = inf
         try:
@@ -123,7 +124,8 @@ class FormerInterface:
 
     def detach(self) -> None:
         """Close the sockets to the interface, but leave it on the host."""
-        if (interface := self._interface or self._to_remove) is not None:
+        interface = self._interface or self._to_remove
+        if interface is not None:
             interface.detach()
 
     def _note_failure(self, problem: Problem, what: str) -> None:
@@ -138,7 +140,7 @@ class FormerInterface:
         if interface is None or present is None:
             return
         try:
-            backend = interface.backend or interface.open()[0]
+            backend = interface.backend or interface.open()[0]  # Open it on first use.
             # Only the present interface has routes to single members, which carry their path MTUs.
             backend.limit_packet_sizes({})
             wanted = state_for_other_key(

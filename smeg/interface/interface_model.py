@@ -73,12 +73,15 @@ class InterfaceModel:
                 case RemovePeer(key):
                     self._release_prefixes(self._peers.pop(key, None))
                 case SetPeer(peer, keeps_old_prefixes):
-                    if keeps_old_prefixes and (before := self._peers.get(peer.public_key)):
+                    before = self._peers.get(peer.public_key) if keeps_old_prefixes else None
+                    if before:
                         peer = replace(peer, allowed_ips=tuple({*before.allowed_ips, *peer.allowed_ips}))
                     self._set_peer(peer)
 
     def _release_prefixes(self, peer: WgPeer | None) -> None:
-        for prefix in peer.allowed_ips if peer is not None else ():
+        if peer is None:
+            return
+        for prefix in peer.allowed_ips:
             del self._owners[prefix]
 
     def _set_peer(self, peer: WgPeer) -> None:
@@ -87,7 +90,8 @@ class InterfaceModel:
         before = peers.get(peer.public_key)
         self._release_prefixes(before)
         for prefix in peer.allowed_ips:
-            if (owner := owners.get(prefix)) is not None:
+            owner = owners.get(prefix)
+            if owner is not None:  # WireGuard moves a prefix to the peer that has claimed it last.
                 remaining = tuple(other for other in peers[owner].allowed_ips if other != prefix)
                 peers[owner] = replace(peers[owner], allowed_ips=remaining)
             owners[prefix] = peer.public_key

@@ -48,6 +48,8 @@ class _PeersWithKeys:
 
 
 class InterfacePlanner:
+    """Holds the inputs of one interface's plan. `handle` updates them, and `update_plan` computes the plan."""
+
     def __init__(
         self, view: View, resolver: Resolver, wall: Callable[[], int], worked: Iterable[Endpoint] = ()
     ) -> None:
@@ -79,7 +81,8 @@ class InterfacePlanner:
             case m.MembersChanged(members=members):
                 rekeyed = with_valid_former_key(members, self._wall())  # Their key from before a rotation still works.
                 self._replan_with(replace(view, members=members, rekeyed=rekeyed))
-                self._forget_relayed({key for key in members.changed_since(view.members) if key not in members}, view)
+                departed = {key for key in members.changed_since(view.members) if key not in members}
+                self._forget_relayed(departed, before=view)
             case m.LivenessChanged():  # A member is `down` if its host is up without its daemon.
                 self._replan_with(replace(view, pruned=message.pruned, down=message.down))
             case m.PathsChanged():
@@ -123,7 +126,8 @@ class InterfacePlanner:
         if any(map(before.members.is_peer, gone)):
             gone |= {key for key, relay in self.relayed.items() if relay in gone}
         if gone:
-            self._hops = replace(self._hops, relayed=TrackedMap.of(self.relayed).change(dict.fromkeys(gone)))
+            deletions = dict.fromkeys(gone)
+            self._hops = replace(self._hops, relayed=TrackedMap.of(self.relayed).change(deletions))
 
     def _update_states(self) -> None:
         before = self.view
@@ -155,6 +159,7 @@ class InterfacePlanner:
         if state.peers and not has_received_keys:
             keys = {key: peer.preshared for key, peer in state.peers.items() if peer.preshared is not None}
             self._preshared = replace(self._preshared, keys=keys, own=state.public_key)
+
         in_session = {key: tunnel for key, tunnel in stats.items() if has_session(tunnel)}
         self.endpoints.adopt({key: each.endpoint for key, each in in_session.items() if each.endpoint is not None})
         self._inherited_peers = {key: peer for key, peer in state.peers.items() if key in in_session}
@@ -165,9 +170,15 @@ class InterfacePlanner:
         if peers is None or self.view.own not in self.view.members:
             return []
         self._inherited_peers = None
-        hops = inherited_paths(self.view, peers.values())
+
+        hops = inherited_paths(self.view, peers.values())  # Member → its relay, or itself if the path is direct.
         direct = self.wireguard_keys(member for member, next_hop in hops.items() if next_hop == member)
-        direct_candidates = {key: (at,) for key, wg in direct.items() if (at := peers[wg].endpoint) is not None}
+        direct_candidates: dict[NodeKey, tuple[Endpoint, ...]] = {}
+        for member, wireguard in direct.items():
+            endpoint = peers[wireguard].endpoint
+            if endpoint is not None:
+                direct_candidates[member] = (endpoint,)
+
         if hops:
             via_relays = {key: Agreement(AgreedPath.DETOUR, (), relay) for key, relay in hops.items() if key != relay}
             hole_punched = {key: Agreement(AgreedPath.DIRECT, direct_candidates.get(key, ())) for key in direct}
@@ -184,8 +195,10 @@ class InterfacePlanner:
         state = self._planned.update(view, moved, lambda members: endpoints.choose(members, view, now))
         if state is None:
             return None
+
         self._hops = self._planned.hops
-        self._plan_without_preshared = state = endpoints.with_keepalives(state, view)
+        state = endpoints.with_keepalives(state, view)
+        self._plan_without_preshared = state
         keys = self._preshared.keys if self._preshared.own == state.public_key else {}  # Void after a key rotation.
         return replace(state, peers=self._with_keys.update(state.peers, keys))
 
@@ -193,7 +206,8 @@ class InterfacePlanner:
         """The last plan for other actors, without preshared keys and the peers for reachability tests (dial-backs)."""
         state = self._plan_without_preshared
         assert state is not None, "there has been a plan"
-        return replace(state, peers=TrackedMap.of(state.peers).change(dict.fromkeys(self.view.dial_back_keys)))
+        deletions = dict.fromkeys(self.view.dial_back_keys)
+        return replace(state, peers=TrackedMap.of(state.peers).change(deletions))
 
     def report_preshared_keys(self) -> list[m.PresharedApplied]:
         """Report the preshared keys in the last plan, which has been applied."""

@@ -22,6 +22,7 @@ class RelayFeed:
         self._read_at = inf
         """When to read the endpoints. Infinite while nobody needs them."""
         self._sent: tuple[dict[bytes, Endpoint | None], frozenset[bytes]] = {}, frozenset()
+        """The last report: the endpoint by WireGuard key, and the keys of the members behind a relay."""
         self._endpoints: frozenset[Endpoint | None] = frozenset()
 
     def knows(self, endpoint: Endpoint) -> bool:
@@ -34,7 +35,7 @@ class RelayFeed:
         return self.read(schedule.now) if schedule.is_due(self._read_at) else []
 
     def read(self, now: float) -> list[Message]:
-        self._read_at = now + RETRY_AFTER
+        self._read_at = now + RETRY_AFTER  # `report` cancels this retry if the read succeeds.
         stats = self._interface.try_read_stats()
         return self.report(stats, now) if stats is not None else []
 
@@ -48,5 +49,8 @@ class RelayFeed:
         relayed = frozenset(self._planner.relayed_keys())
         if (endpoints, relayed) == self._sent and not is_requested:
             return []
-        self._read_at, self._sent, self._endpoints = inf, (endpoints, relayed), frozenset(endpoints.values())
+
+        self._read_at = inf
+        self._sent = (endpoints, relayed)
+        self._endpoints = frozenset(endpoints.values())
         return [m.EndpointsRead(view.mesh, stats, relayed, at=now)]

@@ -55,8 +55,16 @@ def single_peer_config(
         addresses.append(f"{added.get('ipv4')}/32")
         networks.append(str(plan["ipv4"]))
     networks += [route for route in plan.get("routes") or [] if route != prefix]
-    search_domains = (f"{mesh_name}.{zone}",)
-    file = DeviceFile(name, tuple(addresses), tuple(dns), search_domains, tuple(networks), plan["mtu"], private_key)
+
+    file = DeviceFile(
+        name=name,
+        addresses=tuple(addresses),
+        dns=tuple(dns),
+        search_domains=(f"{mesh_name}.{zone}",),
+        networks=tuple(networks),
+        mtu=plan["mtu"],
+        private_key=private_key,
+    )
     # A config file has room for only one endpoint per peer.
     endpoint = next(iter(added.get("endpoints") or ()), "")
     return _render(file, f"{name} in {mesh_name}, through one peer", file.dns, str(plan.get("public_key")), endpoint)
@@ -83,12 +91,13 @@ class DeviceFile(Struct, frozen=True):
 
 def _render(file: DeviceFile, title: str, dns_servers: Sequence[str], public_key: str, endpoint: str) -> str:
     """Each line makes the QR code larger, and the code should fit into 80 columns."""
+    dns_line = f"DNS = {', '.join((*dns_servers, *file.search_domains))}"
     lines = [
         f"# {title}",
         "[Interface]",
         f"PrivateKey = {file.private_key}" if file.private_key else "# Add the device's PrivateKey line here.",
         f"Address = {', '.join(file.addresses)}",
-        *([f"DNS = {', '.join((*dns_servers, *file.search_domains))}"] if dns_servers else []),
+        *([dns_line] if dns_servers else []),
         f"MTU = {file.mtu}",
         "",
         "[Peer]",

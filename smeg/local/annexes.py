@@ -1,4 +1,4 @@
-"""Signs this node's annexes in one mesh. Each annex has a label and a body.
+"""Signs this node's annexes in one mesh. An annex is a signed document beside the record: a label and a body.
 
 Background tasks `set` the bodies, and the routing code supplies the route advertisements. `publisher.py` has the
 changed annexes signed and commits them. Nothing is signed before the first `AdvertisementsChanged`. After a restart the
@@ -81,7 +81,8 @@ class OwnAnnexes:
 
     def merge_replica(self, message: m.FactsChanged, now: float) -> bool:
         """Merge this node's annexes from the replica. Returns whether any is newer than what this daemon has signed."""
-        before, self._replicated = self._replicated, message.facts.annexes.get(self._node, {})
+        before = self._replicated
+        self._replicated = message.facts.annexes.get(self._node, {})
         if self._writer is None or self._replicated is before:
             return False
         has_newer = self._writer.merge(self._replicated.values())
@@ -130,11 +131,14 @@ class OwnAnnexes:
         assert self._writer is not None and advertised is not None
         self.has_changes = False
         bodies = {label: body for label, body in self._bodies.items() if body} | non_route_bodies(advertised)
+
+        # The routes get the annexes that are left.
         routes = advertised.advertisements
         certificates_of_bridges = advertised.foreign_proofs
         chosen = select_advertisements(self._mesh, routes, certificates_of_bridges, MAX_LIVE_ANNEXES - len(bodies))
         self._routes_left_out = chosen.left_out
         bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
+
         documents = self._writer.sign_changes(bodies)
         if documents:
             self._sign_at = now + MIN_INTERVAL
@@ -173,7 +177,8 @@ class AnnexWriter:
         has_newer = False
         for annex in annexes:
             newest = self._newest.get(annex.label)
-            if annex.counter >= self._record.floor and (newest is None or annex.order > newest.order):
+            is_newer = newest is None or annex.order > newest.order
+            if is_newer and annex.counter >= self._record.floor:
                 self._newest[annex.label] = annex
                 self._record.raise_counter(annex.counter)
                 has_newer = True
@@ -185,6 +190,7 @@ class AnnexWriter:
         wanted = self._filter_valid(bodies)
         unwanted = sorted(self._newest.keys() - wanted.keys())
         documents = [self._sign(label, b"") for label in unwanted if self.body(label)]
+
         rewrite_all = len(unwanted) > MAX_TOMBSTONES
         if rewrite_all:
             # Other nodes drop annexes below the floor when they get the record that raises it. That record is published
@@ -192,6 +198,7 @@ class AnnexWriter:
             self._record.raise_floor(self._record.counter + 1)
             for label in unwanted:
                 del self._newest[label]
+
         for label, body in wanted.items():
             if rewrite_all or self.body(label) != body:
                 documents.append(self._sign(label, body))

@@ -33,6 +33,8 @@ _SEE_HELP = "see `smeg-cli invite --help`"
 
 
 class Authority:
+    """This node's signing keys in one mesh: an admin key, the root key, both or neither."""
+
     def __init__(
         self,
         stored: StoredMesh,

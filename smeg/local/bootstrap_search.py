@@ -57,11 +57,13 @@ class BootstrapSearch:
         self.failures: dict[Endpoint, str] = {}  # Why each host is of no use so far, also while it is being verified.
 
     def poll(self, schedule: Schedule) -> list[Message]:
+        """Send what is due: the key queries of step 1, and the request of step 2 to the next candidate."""
         token = self._token
         out: list[Message] = []
         if schedule.is_due(self._query_at):
             self._query_at = schedule.now + QUERY_INTERVAL_SECONDS
             out += [m.QueryKeys(token.mesh, address) for address in token.via]
+
         if self._queue and schedule.is_due(self._request_at):
             self._request_at = schedule.now + REQUEST_INTERVAL_SECONDS
             curve = self._queue[0]
@@ -77,15 +79,23 @@ class BootstrapSearch:
         curve = message.curve
         if curve is None:
             self._note_failure(message.endpoint, message.reason)
-        elif curve not in self._verified and curve not in self._candidates and curve != self._curve:
-            if listed := next((each for each in self._token.contacts if each.curve == curve), None):
-                self._verified.add(curve)
-                return Contact(curve, tuple(dict.fromkeys((message.endpoint, *listed.endpoints)))[:MAX_ENDPOINTS])
-            if len(self._candidates) == MAX_CANDIDATES:
-                self._drop(next(iter(self._candidates)))
-            self._candidates[curve] = _Candidate(message.endpoint)
-            self._queue.appendleft(curve)
-            self._note_failure(message.endpoint, "has not shown that it is a peer")
+            return None
+        is_known = curve in self._verified or curve in self._candidates or curve == self._curve
+        if is_known:
+            return None
+
+        listed = next((each for each in self._token.contacts if each.curve == curve), None)
+        if listed:
+            self._verified.add(curve)
+            endpoints = tuple(dict.fromkeys((message.endpoint, *listed.endpoints)))
+            return Contact(curve, endpoints[:MAX_ENDPOINTS])
+
+        if len(self._candidates) == MAX_CANDIDATES:
+            oldest = next(iter(self._candidates))
+            self._drop(oldest)
+        self._candidates[curve] = _Candidate(message.endpoint)
+        self._queue.appendleft(curve)
+        self._note_failure(message.endpoint, "has not shown that it is a peer")
         return None
 
     def is_candidate(self, curve: bytes) -> bool:
@@ -116,6 +126,7 @@ class BootstrapSearch:
             raise RemoteError("refused", sanitise_text(reason))
         if kind is not PayloadKind.CREDENTIAL:
             return False
+
         is_last = items[-1:] == [b""]  # An empty item ends the chain.
         items = items[:-1] if is_last else items
         if len(candidate.certificates) + len(items) > MAX_CERTIFICATES:
@@ -127,6 +138,7 @@ class BootstrapSearch:
             candidate.certificates[certificate.document.hash] = certificate
         if not is_last or not candidate.certificates:
             return False
+
         credential = next(reversed(candidate.certificates))  # The host sends its issuers first.
         certified = Chain(self._token.mesh, self._verifier).verify_credential(credential, candidate.certificates)
         if certified.curve != curve or certified.role is not Role.PEER:

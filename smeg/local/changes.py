@@ -64,6 +64,8 @@ class _PendingChange(Struct):
 
 
 class Committer:
+    """Takes the changes of one mesh through the steps above, and holds their replies until then."""
+
     def __init__(self, stored: StoredMesh) -> None:
         self.stored = stored
         """The contents of the mesh's files, including a change that is being written."""
@@ -117,7 +119,8 @@ class Committer:
         self._ready_replies += self._take_replies_after_annexes()
 
     def _take_replies_after_annexes(self) -> list[m.Reply]:
-        replies, self._replies_after_annexes = self._replies_after_annexes, []
+        replies = self._replies_after_annexes
+        self._replies_after_annexes = []
         return replies
 
     def _add(self, change: Change[Any], replies: list[m.Reply]) -> None:
@@ -183,6 +186,7 @@ class Committer:
         self._being_published.discard(number)
 
     def failed(self, number: int, problem: Problem, now: float) -> list[Message]:
+        """Handle a failed write: keep the change if it is to be retried, and otherwise roll it back."""
         pending = self._pending.get(number)
         if pending is None:
             return []

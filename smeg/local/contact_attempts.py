@@ -20,12 +20,15 @@ ROUND_TRIPS = 6
 RETRANSMIT_AFTER = 1.0
 """Seconds until the first retransmission of the request. The interval doubles."""
 JOIN_GIVE_UP_AFTER = 20.0
+"""Seconds after which the join fails, unless a slow link or a newly discovered contact extends it."""
 MAX_JOIN_SECONDS = 50.0
 """The limit in seconds to which a slow link can extend the join."""
 UNANSWERED = "connected, but the request to join got no answer"
 
 
 class ContactAttempts:
+    """Asks one contact at a time, round-robin. It is `exhausted` when the time is up, or all endpoints have failed."""
+
     def __init__(self, token: Token, now: float) -> None:
         self._token = token
         self._contacts = list(token.contacts)
@@ -59,11 +62,18 @@ class ContactAttempts:
         """Add a peer from a bootstrap address. It is asked at once, or next if another such peer is being asked."""
         has_to_wait = any(map(self.is_asking, self._discovered))
         self._discovered.add(contact.curve)
-        self._contacts.insert(self._index + 1 if has_to_wait else self._index, contact)
-        if not has_to_wait:
-            self._send_at = now
-            self._next_contact_at = now + CONTACT_TIMEOUT
-            self._give_up_at = min(self._give_up_limit, max(self._give_up_at, self._next_contact_at))
+        if has_to_wait:
+            self._contacts.insert(self._index + 1, contact)
+            return
+        self._contacts.insert(self._index, contact)
+        self._send_at = now
+        self._next_contact_at = now + CONTACT_TIMEOUT
+        self._postpone_giving_up()
+
+    def _postpone_giving_up(self) -> None:
+        """Give the current contact its whole timeout, as far as `MAX_JOIN_SECONDS` allows."""
+        wanted = max(self._give_up_at, self._next_contact_at)
+        self._give_up_at = min(self._give_up_limit, wanted)
 
     def poll_send(self, schedule: Schedule) -> bool:
         """Advance the timers. Returns whether to send the request to `contact` now."""
@@ -106,7 +116,7 @@ class ContactAttempts:
         """Adapt the timeouts to the round-trip time of the connection."""
         self._repeat_interval = max(RETRANSMIT_AFTER, message.rtt.time_for(2))
         self._next_contact_at = max(self._next_contact_at, now + message.rtt.time_for(ROUND_TRIPS))
-        self._give_up_at = min(self._give_up_limit, max(self._give_up_at, self._next_contact_at))
+        self._postpone_giving_up()
 
     def link_failed(self, message: m.LinkFailed, now: float) -> None:
         """Note a failure, which is `silent` if it timed out. Once all endpoints have failed, ask the next contact."""
@@ -117,6 +127,7 @@ class ContactAttempts:
         else:
             self._timed_out_once.discard(message.endpoint)
         self._failures[message.endpoint] = message.reason
+
         given_up = self._failures.keys() - self._timed_out_once
         endpoints = (endpoint for contact in self._contacts for endpoint in contact.dial_endpoints)
         if not self._token.via and all(endpoint in given_up for endpoint in endpoints):
@@ -132,6 +143,7 @@ class ContactAttempts:
         unanswered_endpoints = {endpoint for contact in unanswered for endpoint in contact.dial_endpoints}
         failures = {**self._failures, **bootstrap_failures}
         reasons |= {str(at): reason for at, reason in failures.items() if at not in unanswered_endpoints}
+
         tried = ", ".join(f"{endpoints} ({reason})" for endpoints, reason in reasons.items())
         message = f"no member of {self._token.name} answered: {tried or 'the token has no address'}"
         return Problem("no-answer", message, self._hint(was_connected=bool(unanswered)))
@@ -150,7 +162,10 @@ class ContactAttempts:
     def _ports_to_open(self) -> str:
         """A clause with the ports that the first contact must allow. Its WireGuard port is known only if the user has
         typed an invitation code in place of a token: that code names the endpoint `found`."""
-        if not self._contacts or not (contact := self._contacts[0]).endpoints:
+        if not self._contacts:
+            return ""
+        contact = self._contacts[0]
+        if not contact.endpoints:
             return ""
         wireguard_port = contact.found.port if contact.found else DEFAULT_WIREGUARD_PORT
         ports = in_words(peer_ports(contact.endpoints[0].port, [wireguard_port]))

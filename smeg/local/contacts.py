@@ -34,6 +34,8 @@ LONGEST_INTRODUCTION_INTERVAL = 8.0
 
 
 class StoredContacts(Behaviour):
+    """Refreshes the saved contacts from the member list, at most once in `MIN_REFRESH_INTERVAL`."""
+
     def __init__(self, context: MeshContext) -> None:
         self._directory = context.directory
         self._committer = context.committer  # Writes changes to disk. `stored` is the saved state.
@@ -107,7 +109,8 @@ class Introduction:
         """Stop the rounds if enough members are known now. For a node that has just joined, any are enough."""
         among_members = [contact for contact in contacts if members.holder(contact.curve) is not None]
         has_asked_all = 2**self._rounds > len(contacts)  # N rounds ask 2**N - 1 contacts.
-        if self._just_joined or 2 * len(among_members) >= len(contacts) or has_asked_all:
+        knows_half = 2 * len(among_members) >= len(contacts)
+        if self._just_joined or knows_half or has_asked_all:
             self._next_round_at = None
 
     def interrupted(self, peers: tuple[Contact, ...], now: float) -> None:
@@ -126,6 +129,7 @@ class Introduction:
 
     def _take_next_contacts(self, contacts: tuple[Contact, ...]) -> list[Contact]:
         count = min(2**self._rounds, len(contacts))
-        first = self._first_contact + 2**self._rounds - 1
+        asked_before = 2**self._rounds - 1
+        first = self._first_contact + asked_before
         self._rounds = min(self._rounds + 1, len(contacts).bit_length())
         return [contacts[(first + step) % len(contacts)] for step in range(count)]

@@ -94,7 +94,8 @@ class MemberDirectory:
     def inventory(self) -> Inventory:
         """The same object, with its caches, until an input changes."""
         last = self._inventory
-        if not (last.facts is self.facts and last.members is self._membership and last.authority is self._authority):
+        is_current = last.facts is self.facts and last.members is self._membership and last.authority is self._authority
+        if not is_current:
             self._inventory = Inventory(self.facts, self._membership, self._authority)
         return self._inventory
 
@@ -138,9 +139,10 @@ class MemberDirectory:
             is_published_private = is_private(endpoint.host) and any(endpoint.host == each.host for each in published)
             if not is_published_private:
                 inviters.append(Contact(curve, published, endpoint))
+
         listed = {contact.curve for contact in inviters}
-        in_order = chain(self._live_peers(), self._peers(lambda member: not self._seems_alive(member)))
-        peers = (contact for contact in in_order if contact.curve not in listed)
+        dead_peers = self._peers(lambda member: not self._seems_alive(member))
+        peers = (contact for contact in chain(self._live_peers(), dead_peers) if contact.curve not in listed)
         return tuple(islice(chain(inviters, peers), limit))
 
     def live_contacts(self, limit: int) -> tuple[Contact, ...]:
@@ -171,7 +173,8 @@ class MemberDirectory:
     def former_names(self) -> set[str]:
         """The names and aliases of former, forgotten and hidden members. Their records survive a restart."""
         records = (record for key, record in self._authority.records.items() if key not in self.members)
-        return {name for each in records for name in (each.name, each.profile.alias)} | self.former_members.names()
+        in_records = {name for record in records for name in (record.name, record.profile.alias)}
+        return in_records | self.former_members.names()
 
     def names_of_outdated_members(self) -> list[str]:
         """The names of members that run release 0.1 or 1.1, which drop a member when its certificate expires."""
@@ -209,9 +212,12 @@ class MemberDirectory:
         all_members = self.all_members()
         if admin.key in all_members:
             return all_members[admin.key]
+
+        # The founder, who created the mesh, has an admin key that differs from its node key.
         founders = [member for member in all_members.values() if is_founder(member.certified, admin)]
         # Any admin could forge a founder's certificate, so prefer one that this admin signed.
-        found = [member for member in founders if member.certified.admin in self.certificates_of(admin)] or founders
+        self_signed = [member for member in founders if member.certified.admin in self.certificates_of(admin)]
+        found = self_signed or founders
         return found[0] if len(found) == 1 else None
 
     def admin_roles(self, member: Member) -> list[AdminCertificate]:
@@ -220,7 +226,9 @@ class MemberDirectory:
 
     def admin_nodes(self) -> list[NodeKey]:
         """The nodes that are admins, the longest-serving first."""
-        return list(dict.fromkeys(each.key for each in map(self.member_of, self.admins) if each is not None))
+        holders = map(self.member_of, self.admins)
+        keys = (holder.key for holder in holders if holder is not None)
+        return list(dict.fromkeys(keys))
 
     def first_admin_up(self) -> NodeKey | None:
         """The longest-serving admin that is up. It does the work that only one admin has to do."""
@@ -229,5 +237,8 @@ class MemberDirectory:
     def founder(self) -> NodeKey | None:
         """The node that created the mesh, if it is still an admin and a member."""
         # Only the founder's admin key differs from its node key.
-        holders = ((admin, self.member_of(admin)) for admin in self.admins)
-        return next((holder.key for admin, holder in holders if holder is not None and holder.key != admin.key), None)
+        for admin in self.admins:
+            holder = self.member_of(admin)
+            if holder is not None and holder.key != admin.key:
+                return holder.key
+        return None

@@ -85,10 +85,13 @@ def _read_status(connection: socket.socket, deadline: float) -> int:
     """Reads single bytes, because the server's own may follow at once."""
     head = bytearray()
     while not head.endswith((b"\n\r\n", b"\n\n")):
-        if len(head) > _MAX_HEAD_BYTES or time.monotonic() > deadline or not (byte := connection.recv(1)):
+        is_over_limit = len(head) > _MAX_HEAD_BYTES or time.monotonic() > deadline
+        byte = b"" if is_over_limit else connection.recv(1)
+        if not byte:
             raise OSError("its response is incomplete")
         head += byte
-    if (found := re.match(rb"HTTP/1\.\d +(\d{3})", head)) is None:
+    found = re.match(rb"HTTP/1\.\d +(\d{3})", head)
+    if found is None:
         raise OSError("its response is not HTTP")
     return int(found[1])
 
@@ -134,6 +137,7 @@ def proxy_variables(config: Config, environ: Mapping[str, str], own: bool) -> li
     found = []
     for name in ("https_proxy", "http_proxy", "HTTPS_PROXY", "HTTP_PROXY"):
         with suppress(ValueError):
-            if (url := proxy_url(environ.get(name))) and is_own_proxy(config, url.endpoint) == own:
+            url = proxy_url(environ.get(name))
+            if url and is_own_proxy(config, url.endpoint) == own:
                 found.append(name)
     return found

@@ -82,7 +82,11 @@ def ping_once(address: str, seconds: float, source: str = "::") -> float | None:
         started = time.monotonic()
         if not echo.send():
             return None
-        while (left := started + seconds - time.monotonic()) > 0 and echo.socket is not None:
+        deadline = started + seconds
+        while echo.socket is not None:
+            left = deadline - time.monotonic()
+            if left <= 0:
+                break
             if is_readable(echo.socket, left) and echo.poll_reply():
                 return time.monotonic() - started
     return None

@@ -27,6 +27,7 @@ RESOLVE_SECONDS = 5.0
 MAX_RESOLVING = 8
 """Concurrent lookups. If the resolver hangs, each lookup keeps its thread until getaddrinfo returns."""
 _ANY_PORT = 9
+"""For lookups in which only the addresses matter."""
 
 _lookup_slots = BoundedSemaphore(MAX_RESOLVING)
 
@@ -45,6 +46,7 @@ def resolve(host: str, port: int, timeout: float = RESOLVE_SECONDS) -> tuple[End
         raise LocalError("bad-endpoint", f"{port} is not a UDP port, for {host!r}", "ports go from 1 to 65535")
     with suppress(ValueError):
         return (Endpoint(_canonical(host.removeprefix("[").removesuffix("]")), port),)
+
     if not _lookup_slots.acquire(blocking=False):
         raise _unresolvable_error(host, f"{MAX_RESOLVING} other names are already being looked up", NoAnswerError)
     results: SimpleQueue[tuple[str, ...] | LocalError] = SimpleQueue()
@@ -67,9 +69,11 @@ def _canonical(text: str) -> str:
 
 
 def _look_up(host: str, results: SimpleQueue[tuple[str, ...] | LocalError]) -> None:
+    """Runs in a thread. Puts the addresses or an error into `results`, and frees the slot that `resolve` has taken."""
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)
-        results.put(tuple(dict.fromkeys(_literal_addresses(found))) or _unresolvable_error(host, "no usable address"))
+        addresses = tuple(dict.fromkeys(_literal_addresses(found)))
+        results.put(addresses or _unresolvable_error(host, "no usable address"))
     except socket.gaierror as error:
         # No server has responded, perhaps because queries are routed to an exit node that is down.
         is_timeout = error.errno == socket.EAI_AGAIN
@@ -108,11 +112,13 @@ def resolve_member(host: str, is_unresponsive: bool = False) -> tuple[str, ...]:
         has_timed_out = isinstance(error, NoAnswerError)
     if found and not is_unresponsive:
         return found
+
     egresses = _exit_egresses()
     is_exit_in_use = bool(egresses)
     is_exit_blocked = all(map(is_blocked, egresses))
     if is_exit_in_use and (is_exit_blocked or has_timed_out):
-        return tuple(dict.fromkeys((*_resolve_directly(host, bypass_cache=True), *found)))
+        fresh = _resolve_directly(host, bypass_cache=True)
+        return tuple(dict.fromkeys((*fresh, *found)))
     return found
 
 
@@ -166,7 +172,8 @@ def connect(endpoint: Endpoint, seconds: float) -> socket.socket:
         prefixes = nat64.prefixes(nat64_addresses())
         with suppress(LocalError):
             literals = resolve(endpoint.host, endpoint.port)
-            if hosts := [host for literal in literals for host in nat64.synthesise(literal.host, prefixes)]:
+            hosts = [host for literal in literals for host in nat64.synthesise(literal.host, prefixes)]
+            if hosts:
                 return _connect_bypassing_mesh(hosts, endpoint.port, seconds)
         raise
 

@@ -106,16 +106,17 @@ class Resolver:
         """Returns what is cached, and starts a lookup if that is missing or expired."""
         with self._lock:
             entry = self._name_cache.get(host, _CachedName())
-            stale = now - entry.resolved_at > entry.ttl
-            if stale and host not in self._pending and not self._closed and len(self._pending) < MAX_CACHED:
+            needs_lookup = now - entry.resolved_at > entry.ttl and host not in self._pending
+            if needs_lookup and not self._closed and len(self._pending) < MAX_CACHED:
                 self._pending.add(host)
                 if self._pool is None:
-                    self._pool = ThreadPoolExecutor(2, "resolver")
+                    self._pool = ThreadPoolExecutor(max_workers=2, thread_name_prefix="resolver")
                 # The callback makes the executor log an unexpected exception.
                 self._pool.submit(self._look_up, host).add_done_callback(lambda job: job.cancelled() or job.result())
         return entry.addresses
 
     def _look_up(self, host: str) -> None:
+        """Runs in a worker thread."""
         is_unresponsive = host in self._unresponsive
         addresses: tuple[str, ...] = ()
         try:
@@ -147,6 +148,7 @@ class Resolver:
                 found.append(endpoint)
             else:
                 found += [Endpoint(address, endpoint.port) for address in self._get_and_refresh(endpoint.host, now)]
+
         if self._has_route(_ANY_IPV4_HOST, now):
             return tuple(found)
         is_ipv4_routable = all(":" in each.host or self._has_route(each, now) for each in found)
@@ -162,7 +164,10 @@ class Resolver:
         found: list[Endpoint] = []
         for each in known:
             hosts = () if self._has_route(each, now) else tuple(nat64.synthesise(each.host, translators))
-            found += [Endpoint(host, each.port) for host in hosts] or [each]
+            if hosts:
+                found += [Endpoint(host, each.port) for host in hosts]
+            else:
+                found.append(each)
         return tuple(dict.fromkeys(found))
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:

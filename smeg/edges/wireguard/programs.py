@@ -93,13 +93,18 @@ def read_version(program: str, user: User | None = None, descriptors: Sequence[i
     if match is None:
         return None
     reported = int(match[1]), int(match[2]), int(match[3])
-    return FIRST_BATCHING_VERSION if reported < FIRST_BATCHING_VERSION and _has_batching(program) else reported
+    is_batching_snapshot = reported < FIRST_BATCHING_VERSION and _has_batching(program)
+    return FIRST_BATCHING_VERSION if is_batching_snapshot else reported
 
 
 def _has_batching(program: str) -> bool:
     """Search the executable in small chunks, because malloc would keep a large freed buffer in a per-thread arena."""
     window = b""
     with suppress_unless_shortage(), open(shutil.which(program) or program, "rb") as file:
-        while _BATCHING_FUNCTION not in window and (chunk := file.read(_CHUNK_BYTES)):
+        while _BATCHING_FUNCTION not in window:
+            chunk = file.read(_CHUNK_BYTES)
+            if not chunk:
+                break
+            # The symbol may span two chunks.
             window = window[-len(_BATCHING_FUNCTION) :] + chunk
     return _BATCHING_FUNCTION in window

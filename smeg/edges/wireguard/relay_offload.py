@@ -65,10 +65,15 @@ class RelayOffload:
         if not routes:
             self.close()
             return frozenset()
+
         real_links = {link for link in links if link.index != LOOPBACK_INDEX}
         uses_gro = {link: link in real_links and may_coalesce(link.name, self._socket_uses_gro) for link in links}
         wanted = relay_rules.build_ruleset(self._port, routes, uses_gro)
-        if nft_error := self._write(relay_rules.for_old_nft(wanted) if self._nft_is_old else wanted):
+        if self._nft_is_old:
+            wanted = relay_rules.for_old_nft(wanted)
+
+        nft_error = self._write(wanted)
+        if nft_error:
             self.problem = SLOW_RELAY.problem(f"{_SLOW_MESSAGE}: {nft_error}", nft_remedy(nft_error))
             self._written = None
             self.close()
@@ -84,11 +89,13 @@ class RelayOffload:
         self._written = wanted
         # If another process changes nftables meanwhile, the generation differs, and the next call rewrites the table.
         self._generation = generation + 1
+
         if present is not None and present.links == wanted.links:
             update = run(["nft", "-f", "-"], relay_rules.changes_text(self._table, present, wanted))
             if update.worked:
                 return ""
-        return run(["nft", "-f", "-"], self._removal + relay_rules.table_text(self._table, self._port, wanted)).error
+        replacement = self._removal + relay_rules.table_text(self._table, self._port, wanted)
+        return run(["nft", "-f", "-"], replacement).error
 
     @cached_property
     def _nft_is_old(self) -> bool:
@@ -143,7 +150,8 @@ def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route]
         is_underlay = link.name != "lo" and not link.name.startswith(MESH_PREFIX)
         if not is_underlay or not link.name.isprintable():  # A rule cannot contain an unprintable name.
             return None
-        return Route(link, hop.neighbour, source, min(hop.mtu or link.mtu, link.mtu))
+        mtu = min(hop.mtu, link.mtu) if hop.mtu else link.mtu
+        return Route(link, hop.neighbour, source, mtu)
 
     def route_to_proxy() -> Route:
         link = link_at(LOOPBACK_INDEX)

@@ -48,6 +48,8 @@ _FORWARD_RULE = re.compile(r"daddr set (\S+) udp dport set (\d+) ip6? saddr set 
 
 
 class Route(Struct, frozen=True):
+    """How relayed packets leave this host: by which link, to which next hop, and from which address."""
+
     link: Link
     neighbour: IPv4Address | IPv6Address
     source: IPv4Address | IPv6Address
@@ -67,6 +69,8 @@ class _Element(Struct, frozen=True):
 
 
 class Ruleset(Struct, frozen=True):
+    """The contents of the table, in a form that `changes_text` can compare."""
+
     links: Mapping[Link, bool]
     """The ingress links, and whether each uses GRO."""
     chains: Mapping[str, tuple[str, ...]]
@@ -93,6 +97,7 @@ def build_ruleset(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, 
         headers = _IP_HEADER_BYTES[_ip_version(flow.to)] + _UDP_HEADER_BYTES
         if any_link_uses_gro and 0 < flow.packet_bytes <= route.mtu - headers:  # Only bulk flows have a packet size.
             bulk_flows.setdefault(flow.source, []).append(flow)
+
     for sender, flows in bulk_flows.items():
         chain = _chain_name("transfer", sender)
         chains[chain] = _bulk_flow_rules(port, flows, routes[flows[0]])
@@ -157,16 +162,15 @@ def listed_flows(listing: str) -> frozenset[Flow]:
     """Parse the flows from the output of `nft list table`."""
     rules = _FORWARD_RULE.findall(listing)
     sources = {_chain_name("to", Endpoint(host, int(port))): local for host, port, local in rules}
-    return frozenset(
-        Flow(
-            Endpoint(host, int(port)),
-            int.from_bytes(int(index, 16).to_bytes(4, "big"), "little"),  # The inverse of `_receiver_index`.
-            Endpoint(to.replace("_", ":"), int(to_port)),
-            local=sources.get(f"to-{to}-{to_port}", DEFAULT_SOURCE),
-            is_to_proxy=to == LOCALHOST,
-        )
-        for host, port, index, to, to_port in _ELEMENT.findall(listing)
-    )
+
+    flows: list[Flow] = []
+    for host, port, index, to, to_port in _ELEMENT.findall(listing):
+        sender = Endpoint(host, int(port))
+        session = int.from_bytes(int(index, 16).to_bytes(4, "big"), "little")  # The inverse of `_receiver_index`.
+        receiver = Endpoint(to.replace("_", ":"), int(to_port))  # The inverse of `_chain_name`.
+        local = sources.get(f"to-{to}-{to_port}", DEFAULT_SOURCE)
+        flows.append(Flow(sender, session, receiver, local=local, is_to_proxy=to == LOCALHOST))
+    return frozenset(flows)
 
 
 def _ip_version(endpoint: Endpoint) -> int:
@@ -193,6 +197,7 @@ def table_text(table: str, port: int, wanted: Ruleset) -> str:
 
 def _maps_and_entry_chains(port: int, by_sender: bool) -> Iterator[str]:
     # Match only local destinations, and no fragments: those lack the UDP and WireGuard headers.
+    # `@th,64,32` is the first word behind the UDP header: WireGuard's message type, which is 4 for data.
     data = f"udp dport {port} udp checksum != 0 @th,64,32 0x04000000 fib daddr type local"
     unfragmented = {4: f"ip frag-off & 0x3fff == 0 {data}", 6: f"ip6 nexthdr udp {data}"}
     no_gro_rules = []
@@ -215,6 +220,7 @@ def changes_text(table: str, written: Ruleset, wanted: Ruleset) -> str:
     """A script for `nft -f` that turns `written` into `wanted`. Both must have the same links."""
     removed = {each: each.key() for each, chain in written.elements.items() if wanted.elements.get(each) != chain}
     added = {each: chain for each, chain in wanted.elements.items() if written.elements.get(each) != chain}
+
     lines = [*_element_commands("delete", table, removed)]
     for chain, rules in wanted.chains.items():
         if written.chains.get(chain) != rules:
@@ -231,7 +237,10 @@ def _resume_offload_commands(table: str, written: Ruleset, wanted: Ruleset) -> I
     """Commands that resume the offload for senders whose bulk flow has changed, because the new flow's own packets have
     suspended it. Each sender is added to its set first, because deleting a missing element fails."""
     for element, chain in wanted.elements.items():
-        if element.map == _BULK_FLOW_MAP and written.chains.get(chain) not in (None, wanted.chains[chain]):
+        if element.map != _BULK_FLOW_MAP:
+            continue
+        has_changed = chain in written.chains and written.chains[chain] != wanted.chains[chain]
+        if has_changed:
             suspended = f"{_SUSPENDED_SET}{_ip_version(element.sender)} {{ {element.key()} }}"
             yield from (f"{command} element netdev {table} {suspended}" for command in ("add", "delete"))
 

@@ -30,6 +30,7 @@ from smeg.model.tunnels.interface import DIRECT_MARK
 _KINDS: dict[int, RouteKind] = {rtnl.rt_type["local"]: "local", rtnl.rt_type["unreachable"]: "unreachable"}
 _FIB_RULE_INVERT = 2
 _OTHER_SELECTORS = ("oifname", "tun_id", "l3mdev", "sport_range")
+"""The selectors that `ForeignRule` does not evaluate, besides `tos`."""
 _REFUSALS: dict[int, Refusal] = {
     fibmsg.FR_ACT_BLACKHOLE: "blackhole",
     fibmsg.FR_ACT_UNREACHABLE: "unreachable",
@@ -100,14 +101,13 @@ def rule_message(rule: RoutingRule) -> nlmsg:
     source, _, source_length = rule.source.partition("/")
     destination, _, destination_length = rule.destination.partition("/")
     mark = DIRECT_MARK if rule.unmarked else rule.mark
-    actions = {fibmsg.FR_ACT_TO_TBL: rule.table, fibmsg.FR_ACT_GOTO: rule.goto, fibmsg.FR_ACT_UNREACHABLE: rule.refuses}
     return message(
         fibmsg.fibmsg,
         family=FAMILIES[rule.family],
         src_len=int(source_length or 0),
         dst_len=int(destination_length or 0),
         tos=rule.tos,
-        action=next((action for action, is_set in actions.items() if is_set), fibmsg.FR_ACT_NOP),
+        action=_action_of(rule),
         flags=_FIB_RULE_INVERT if rule.unmarked else 0,
         FRA_PRIORITY=rule.priority,
         FRA_PROTOCOL=PROTOCOL,
@@ -126,6 +126,16 @@ def rule_message(rule: RoutingRule) -> nlmsg:
     )
 
 
+def _action_of(rule: RoutingRule) -> int:
+    if rule.table:
+        return int(fibmsg.FR_ACT_TO_TBL)
+    if rule.goto:
+        return int(fibmsg.FR_ACT_GOTO)
+    if rule.refuses:
+        return int(fibmsg.FR_ACT_UNREACHABLE)
+    return int(fibmsg.FR_ACT_NOP)
+
+
 def decode_rule(rule: nlmsg) -> RoutingRule:
     mark = rule.get("fwmark", 0) if rule.get("fwmask") else ANY
     inverted = bool(rule["flags"] & _FIB_RULE_INVERT)
@@ -142,10 +152,10 @@ def decode_rule(rule: nlmsg) -> RoutingRule:
         mark=ANY if inverted else mark,
         unmarked=inverted and mark == DIRECT_MARK,
         protocol=rule.get("ip_proto", 0),
-        source_port=_range_start(rule.get("sport_range"), 0),
-        destination_port=_range_start(rule.get("dport_range"), 0),
+        source_port=_range_start(rule.get("sport_range"), default=0),
+        destination_port=_range_start(rule.get("dport_range"), default=0),
         tos=rule["tos"],
-        user=_range_start(rule.get("uid_range"), ANY),
+        user=_range_start(rule.get("uid_range"), default=ANY),
         iif=rule.get("iifname", ""),
     )
 
@@ -172,7 +182,11 @@ def decode_foreign_rule(rule: nlmsg) -> ForeignRule:
 
 def _parse_range(numbers: str | None) -> range | None:
     """pyroute2 writes a range as `first:last`, both inclusive."""
-    return range(_range_start(numbers, 0), int(numbers.rpartition(":")[2]) + 1) if numbers else None
+    if not numbers:
+        return None
+    first = _range_start(numbers, default=0)
+    last = int(numbers.rpartition(":")[2])
+    return range(first, last + 1)
 
 
 def _format_range(number: int) -> str:

@@ -70,8 +70,9 @@ class Routes:
         """Remove a prefix's route, and its MTU route if it has one. Call `reconcile_tables` afterwards."""
         table_ids = (MAIN_TABLE, OVERLAY_TABLE) if table is Table.MAIN else (_table_id(table, link.index),)
         mtu_routes = self._mtu_routes & {(table_id, prefix) for table_id in table_ids}
+        metrics = (MTU_METRIC, METRIC) if mtu_routes else (METRIC,)
         with _move_lock:
-            for metric, table_id in product((MTU_METRIC, METRIC) if mtu_routes else (METRIC,), table_ids):
+            for metric, table_id in product(metrics, table_ids):
                 self._ip.remove_route(KernelRoute(table_id, prefix, link.index, metric))
         self._mtu_routes -= mtu_routes
 
@@ -85,6 +86,7 @@ class Routes:
             for (table, prefix), mtu in mtus.items():
                 table_id = main if table is Table.MAIN else _table_id(table, link.index)
                 wanted.add(KernelRoute(table_id, prefix, link.index, MTU_METRIC, mtu))
+
             for route in existing - wanted:
                 self._ip.remove_route(route)
             for route in wanted - existing:
@@ -126,7 +128,8 @@ def prefixes_by_table(index: int, routes: Sequence[KernelRoute]) -> dict[Table, 
     found: dict[int, set[IPv6Network]] = {}
     for route in routes:
         if route.index == index and route.metric != MTU_METRIC:
-            found.setdefault(MAIN_TABLE if route.table == OVERLAY_TABLE else route.table, set()).add(_prefix(route))
+            table_id = MAIN_TABLE if route.table == OVERLAY_TABLE else route.table
+            found.setdefault(table_id, set()).add(_prefix(route))
     return {table: tuple(sorted(found.get(_table_id(table, index), ()))) for table in Table}
 
 

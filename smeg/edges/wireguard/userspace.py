@@ -145,7 +145,8 @@ class UserspaceBackend(HostBackend):
             except UapiTimeoutError:
                 self._consecutive_timeouts += 1
             else:
-                self._consecutive_timeouts, self._answered_at = 0, time.monotonic()
+                self._consecutive_timeouts = 0
+                self._answered_at = time.monotonic()
                 return self._reader.read(response, time.time())
         return None
 

@@ -51,12 +51,15 @@ def _admin_row(directory: MemberDirectory, admin: AdminCertificate) -> commands.
         "expires": admin.grant.expires,
         "self": holder is not None and holder.key == directory.own,
     }
-    if holder is None and (name := _absent_holder(directory, admin)):
-        row["absent"] = name
+    if holder is None:
+        name = _absent_holder(directory, admin)
+        if name:
+            row["absent"] = name
     return row
 
 
 def _absent_holder(directory: MemberDirectory, admin: AdminCertificate) -> str | None:
+    """The name of the node with this admin's key, if `smeg-cli members` does not show it (its rank is above 0)."""
     inventory = directory.inventory
     node = next(node for node, roles in inventory.admin_roles.items() if admin in roles)
     entry = inventory.nodes.get(node)
@@ -86,8 +89,11 @@ def add_admin(context: MeshContext, arguments: commands.MemberArguments) -> Chan
 
 def _highest_earlier_serial(context: MeshContext, key: NodeKey) -> int:
     """The highest serial in the appointments and removals of this key; 0 if there are none."""
-    changes = ((each.serial, context.verifier.read(each.admin)) for each in context.directory.documents(AdminChange))
-    serials = (serial for serial, admin in changes if isinstance(admin, AdminCertificate) and admin.key == key)
+    serials: list[int] = []
+    for change in context.directory.documents(AdminChange):
+        admin = context.verifier.read(change.admin)
+        if isinstance(admin, AdminCertificate) and admin.key == key:
+            serials.append(change.serial)
     return max(serials, default=0)
 
 
@@ -97,7 +103,8 @@ def renew_admins(context: MeshContext) -> None:
         return
     wall = context.wall()
     for admin in _newest_certificates(context.directory):
-        if 2 * (admin.grant.expires - wall) < ADMIN_CERTIFICATE_LIFETIME:
+        remaining = admin.grant.expires - wall
+        if 2 * remaining < ADMIN_CERTIFICATE_LIFETIME:
             # The serial says since when a node has been an admin, so it stays the same.
             grant = replace(admin.grant, expires=wall + ADMIN_CERTIFICATE_LIFETIME)
             documents = _certify(context, admin.key, admin.serial, grant, renewed_at=wall)
@@ -122,20 +129,25 @@ def remove_admin(context: MeshContext, arguments: commands.RemoveAdminRequest) -
     if all(other.key == admin.key for other in directory.admins):
         hint = "make another member an admin first: `smeg-cli admin add`"
         raise LocalError("last-admin", f"{text} is the only admin", hint)
+
     row = _admin_row(directory, admin)
-    (documents, left_out, tokens), guard = _sign_removal(context, admin, arguments.get("undo") or 0)
+    removal, guard = _sign_removal(context, admin, undo=arguments.get("undo") or 0)
+
     response = commands.RemovedAdmin(
         removed=row["name"],
         node=row["node"],
         key=row["key"],
-        valid_tokens=tokens,
+        valid_tokens=removal.valid_tokens,
         kept_out=[],
         warnings=[],
         changed=True,
     )
     if guard is not None:
-        response["kept_out"], response["warnings"] = guard.kept_out, list(map(problem_row, guard.warnings))
-    return Change(documents=documents, response={**response, "left_out": left_out} if left_out else response)
+        response["kept_out"] = guard.kept_out
+        response["warnings"] = list(map(problem_row, guard.warnings))
+    if removal.left_out:
+        response["left_out"] = removal.left_out
+    return Change(documents=removal.documents, response=response)
 
 
 def removed_by_undo(context: MeshContext, admin: str, undo: int) -> list[Member]:
@@ -156,7 +168,12 @@ def role_removals(context: MeshContext, node: NodeKey) -> list[SignedRemoval]:
     """Like `admin_removals`, for a node of which only the key may be known."""
     signer, _ = _signer(context.authority)
     newest = {each.key: each for each in context.inventory.admin_roles.get(node, ())}
-    return [_sign_removal(context, admin, undo=0)[0] for admin in newest.values() if admin.key != signer.key]
+    removals: list[SignedRemoval] = []
+    for admin in newest.values():
+        if admin.key != signer.key:
+            removal, _ = _sign_removal(context, admin, undo=0)
+            removals.append(removal)
+    return removals
 
 
 def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
@@ -190,34 +207,44 @@ class SignedRemoval(NamedTuple):
 
 
 def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> tuple[SignedRemoval, UndoGuard | None]:
-    """The admin's documents stay valid, except those of the last `undo` seconds. With 0, their dates do not matter."""
+    """The admin's documents stay valid, except those of the last `undo` seconds. With 0, their dates do not matter,
+    and there is no guard. The *safeguards* are new documents that keep the removal from widening anybody's access."""
     signer, secret = _signer(context.authority)
     directory = context.directory
     wall = context.wall()
     certificates = directory.certificates_of(admin)
     safeguards = preserve_evictions(context)
-    guard = None
-    in_use = documents_in_use(directory, certificates, wall - undo if undo else inf)
+
+    signed_until = wall - undo if undo else inf
+    in_use = documents_in_use(directory, certificates, signed_until)
     retained = frozenset(in_use[:MAX_RETAINED])
     _refuse_self_removal(directory, certificates, retained)
+
+    guard = None
     if undo:
         preview = map(read_remove, seal_admin_removal(context.mesh, admin, signer.document, secret, wall, retained))
         removal = (each for each in preview if isinstance(each, AdminChange))
         guard = UndoGuard(context, certificates, retained, removal, since=wall - undo)
         safeguards += tuple(guard.documents)
-    if context.authority.admin()[0].key == admin.key:
+
+    own_admin, _ = context.authority.admin()
+    if own_admin.key == admin.key:  # The removed admin has signed the safeguards, so they must be retained, too.
         in_use += sorted({document_hash(raw)[:PREFIX_BYTES] for raw in safeguards})
         retained = frozenset(in_use[:MAX_RETAINED])
+
     changes = seal_admin_removal(context.mesh, admin, signer.document, secret, wall, retained)
     documents = tuple(dict.fromkeys((*safeguards, signer.document.raw, *(change.raw for change in changes))))
-    tokens = usable_tokens(context, {key for key in directory.issuers if key[:PREFIX_BYTES] in retained})
-    return SignedRemoval(documents, len(in_use) - len(retained), [row["id"] for row in tokens]), guard
+    retained_issuers = {key for key in directory.issuers if key[:PREFIX_BYTES] in retained}
+    token_ids = [row["id"] for row in usable_tokens(context, retained_issuers)]
+    return SignedRemoval(documents, left_out=len(in_use) - len(retained), valid_tokens=token_ids), guard
 
 
 def _refuse_self_removal(directory: MemberDirectory, revoked: frozenset[bytes], retained: frozenset[bytes]) -> None:
     """Raise `LocalError` if this node's certificate chain depends on a document that the removal invalidates."""
     own = directory.all_members().get(directory.own)
-    for certified in own.certified.with_ancestors() if own is not None else ():
+    if own is None:
+        return
+    for certified in own.certified.with_ancestors():
         if certified.admin in revoked and certified.admin_signed_hash[:PREFIX_BYTES] not in retained:
             hint = "give a shorter time with --undo, and remove the other nodes with `smeg-cli evict`"
             raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)

@@ -2,7 +2,7 @@
 
 The role and the permissions (`Grant`) are in the member's certificate, so the admin offers the member a new one in an
 annex. The member need not adopt it, so a revocation is also signed as a limit (`limiting.py`), like the end. Limits and
-tags, by which access rules select members, are mesh-wide settings.
+tags, by which access rules select members, are mesh-wide settings. The *end* is the time at which access expires.
 """
 
 from __future__ import annotations
@@ -49,6 +49,7 @@ class GrantCommands:
 
     @method_handles(GRANT)
     def grant(self, arguments: GrantRequest) -> Change[NodePermissions]:
+        """Handles `revoke` too, which sends the same request with `revoke` set."""
         context = self._context
         context.authority.require_admin()
         found = find_node_or_device(context, arguments["node"])
@@ -59,6 +60,7 @@ class GrantCommands:
         if member.record.protocol < Since.RENEWALS and not _only_limits(arguments):
             hint = "upgrade smeg-node there, or let it join again with a new token"
             raise LocalError("old-version", f"{member.record.name} runs version 0.1.0, which cannot change this", hint)
+
         after = changed_grant(self._renewer.newest_grant(member), arguments)
         limit = _changed_limit(context, member, after, arguments)
         documents, all_tags = _retag_member(context, member, arguments)
@@ -69,6 +71,7 @@ class GrantCommands:
         changed = is_offered or bool(documents)
         if not changed:
             context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
+
         warnings = *_warnings(context, member, arguments), *_tenure_warnings(context, member, limit)
         response: NodePermissions = {
             "name": member.record.name,
@@ -87,9 +90,11 @@ class GrantCommands:
         """Returns whether a certificate was offered. After a revocation, only older members need it."""
         newest = self._renewer.newest_certificate(member)
         is_outdated = limiting.changes_permissions(arguments) and wanted != newest.grant
-        if member.record.protocol >= Since.RENEWALS and (is_outdated or wanted != self._renewer.newest_grant(member)):
+        accepts_offers = member.record.protocol >= Since.RENEWALS
+        if accepts_offers and (is_outdated or wanted != self._renewer.newest_grant(member)):
             admin, _ = self._context.authority.admin()
-            expires = min(max(wanted.expires, self._context.wall() + CERTIFICATE_LIFETIME), admin.grant.expires)
+            extended = max(wanted.expires, self._context.wall() + CERTIFICATE_LIFETIME)
+            expires = min(extended, admin.grant.expires)
             self._renewer.offer(member, replace(wanted, expires=expires), is_required=not _only_limits(arguments))
         return self._renewer.newest_certificate(member) != newest
 
@@ -109,10 +114,12 @@ def _changed_limit(context: MeshContext, member: Member, wanted: Grant, argument
 
 
 def _tenure_warnings(context: MeshContext, member: Member, limit: Limit) -> Iterator[Problem]:
+    """Warn of the side effects if `limit` makes a permanent member temporary, or the reverse."""
     after = replace(member, limit=limit)
     if after.is_temporary != member.is_temporary:
         yield from name_handovers(context.directory, {member.key: after})
-        if after.is_temporary and (names := devices_of(context.inventory, [member])):
+        names = devices_of(context.inventory, [member]) if after.is_temporary else []
+        if names:
             message = f"the access of these devices ends with that of their peer: {abridged_list(names)}"
             yield Problem(DEVICES_LOST, message, "add them to a permanent peer, with `smeg-cli device add`")
 
@@ -125,7 +132,8 @@ def _warnings(context: MeshContext, member: Member, arguments: GrantRequest) -> 
         yield from limiting.revocation_warnings(directory, member)
     if arguments.get("lasts"):
         yield from limiting.end_warnings(each for key, each in directory.members.items() if key != member.key)
-    if is_revocation or (arguments.get("lasts") and member.limit.ends is None):
+    gets_first_end = arguments.get("lasts") and member.limit.ends is None
+    if is_revocation or gets_first_end:
         for token in usable_tokens(context, [member.certified.joined_with]):
             message = f"the token of {name} has uses left, so its owner could join again as another member"
             hint = f"run `smeg-cli cancel-token {directory.mesh_name} {token['id']}`"
@@ -145,20 +153,30 @@ def grant_to_device(
     if limiting.changes_permissions(arguments) or arguments.get("role"):
         message = f"{device.name} is a device, so it can only have tags, an owner and an expiry"
         raise LocalError("bad-argument", message, "give only --tag, --owner or --lasts")
+
     before = context.facts.settings.limit_of_device(device)
     limit = limiting.with_requested_end(context, before, arguments)
     warnings = list(_check_device_end(context, peer, device, limit)) if limiting.changes_end(arguments) else []
-    documents, all_tags = change_tags(
-        context, peer, device, resolved_tags(context, arguments), arguments.get("revoke") is True
-    )
+    is_revocation = arguments.get("revoke") is True
+    documents, all_tags = change_tags(context, peer, device, resolved_tags(context, arguments), is_revocation)
     if limiting.changes_end(arguments):
         documents += limiting.sign_limit(context, limits.device_setting_name(device), before, limit)
     if not documents:
         context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
+
     response = NodePermissions(
-        name=device.name, node=node_id(peer), role="client", prefixes=[], exit=False, device=True, tags=all_tags,
-        ends=limit.ends, warnings=list(map(problem_row, warnings)), already=not documents, changed=bool(documents),
-    )  # fmt: skip
+        name=device.name,
+        node=node_id(peer),
+        role="client",
+        prefixes=[],
+        exit=False,
+        device=True,
+        tags=all_tags,
+        ends=limit.ends,
+        warnings=list(map(problem_row, warnings)),
+        already=not documents,
+        changed=bool(documents),
+    )
     return Change(documents=tuple(dict.fromkeys(documents)), response=response)
 
 
@@ -172,7 +190,8 @@ def _check_device_end(context: MeshContext, peer: NodeKey, device: Device, limit
         raise LocalError("bad-argument", message, hint)
     if limit.ends is not None:
         members = context.directory.members
-        yield from limiting.end_warnings(filter(None, map(members.get, (peer, NodeKey(device.details.spare)))))
+        backup_peer = NodeKey(device.details.spare)
+        yield from limiting.end_warnings(members[key] for key in (peer, backup_peer) if key in members)
 
 
 def _retag_member(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:

@@ -46,7 +46,9 @@ class HistoryLists(Behaviour):
             in_shard = {entry for entry in entries if 1 + entry[0] % HISTORY_LISTS == shard}
             # If there are too many entries, all admins choose the same ones.
             chosen = frozenset(sorted(in_shard)[:MAX_LIST_ENTRIES])
-            if chosen != (before.entries if isinstance(before, HistoryList) else frozenset()):
-                serial = max(context.wall(), before.serial + 1 if before is not None else 0)
+            listed_before = before.entries if isinstance(before, HistoryList) else frozenset()
+            if chosen != listed_before:
+                lowest_serial = before.serial + 1 if before is not None else 0
+                serial = max(context.wall(), lowest_serial)
                 document = seal_history_list(context.mesh, admin.document, secret, shard, serial, chosen)
                 context.committer.commit(Change(documents=(admin.document.raw, document.raw)))

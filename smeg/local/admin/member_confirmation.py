@@ -26,9 +26,12 @@ from smeg.schedule import Schedule
 
 CHECK_INTERVAL = 600.0
 """Seconds between two checks. A node is confirmed if it was a member at both."""
+_NAMES_SHOWN = 5
 
 
 class MemberConfirmer(Behaviour):
+    """Confirms the members that two consecutive checks have seen, and the earlier users of an overused token."""
+
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
@@ -45,7 +48,8 @@ class MemberConfirmer(Behaviour):
                 self._check_at = now
 
     def act(self, schedule: Schedule) -> list[Message]:
-        nodes, self._just_quarantined = self._just_quarantined, set()
+        nodes = self._just_quarantined
+        self._just_quarantined = set()
         if schedule.is_due(self._check_at):
             self._check_at = schedule.now + CHECK_INTERVAL
             nodes |= self._poll_established_members()
@@ -58,7 +62,8 @@ class MemberConfirmer(Behaviour):
         node is no admin."""
         members = self._directory.members.values() if self._context.authority.is_admin() else ()
         invited = {member.key for member in members if member.certified.invite is not None}
-        before, self._invited_at_last_check = self._invited_at_last_check, invited
+        before = self._invited_at_last_check
+        self._invited_at_last_check = invited
         return invited & before
 
     def problems(self) -> list[Problem]:
@@ -66,15 +71,16 @@ class MemberConfirmer(Behaviour):
         if not quarantined or self._directory.own not in self._directory.admin_nodes():
             return []
         members = [quarantined[node] for node in sorted(quarantined)]
-        names = ", ".join(f"{member.record.name} {node_id(member.key)[:12]}" for member in members[:5])
-        more = f" and {len(members) - 5} more" if len(members) > 5 else ""
+        names = ", ".join(f"{member.record.name} {node_id(member.key)[:12]}" for member in members[:_NAMES_SHOWN])
+        more = f" and {len(members) - _NAMES_SHOWN} more" if len(members) > _NAMES_SHOWN else ""
         mesh = self._directory.mesh_name
         message = f"a token of {mesh} was used too often, so these members are quarantined: {names}{more}"
         return [TOKEN_USES_EXCEEDED.problem(message, mesh=mesh, node=node_id(members[0].key)[:12])]
 
     def _confirm(self, nodes: set[NodeKey]) -> None:
         for part, nodes_of_part in groupby(sorted(nodes, key=confirmation_part), key=confirmation_part):
-            if documents := self._sign_list(part, set(nodes_of_part)):
+            documents = self._sign_list(part, set(nodes_of_part))
+            if documents:
                 self._context.committer.commit(Change(documents=documents))
 
     def _sign_list(self, part: int, nodes: set[NodeKey]) -> tuple[bytes, ...]:
@@ -87,6 +93,7 @@ class MemberConfirmer(Behaviour):
         # Nodes that have left or were removed since then do not need to be confirmed.
         remaining = {node for node in self._directory.all_members() if node[:PREFIX_BYTES] in before}
         chosen = sorted(nodes | remaining)[:MAX_LIST_ENTRIES]  # The shards hold 20 times the largest supported mesh.
-        serial = max(self._context.wall(), current.serial + 1 if current is not None else 0)
+        lowest_serial = current.serial + 1 if current is not None else 0
+        serial = max(self._context.wall(), lowest_serial)
         document = seal_confirmation(self._context.mesh, admin.document, secret, part, serial, chosen)
         return admin.document.raw, document.raw

@@ -135,7 +135,8 @@ class MeshRules(Behaviour):
         trial_begins: int | None = None,
     ) -> Change[AppliedRules]:
         """Sign the rules. Unchanged ones are signed only to resolve a conflict, or if they are missing here."""
-        current, overridden_changes = state.setting, state.lost  # The winner and the losers of concurrent changes.
+        current = state.setting
+        overridden_changes = state.lost  # They have lost against a concurrent change.
         if rules.equals_but_for_version(rules_of(current)) and not (overridden_changes or self._are_rules_missing()):
             unchanged = _response(current.version if current is not None else 0)
             return Change(response={**unchanged, "already": True, "changed": False})

@@ -1,4 +1,7 @@
-"""Warns of the contested names that resolve to another machine after a member is removed or changes its tenure."""
+"""Warns of the names that resolve to another machine after a member is removed, or becomes temporary or permanent.
+
+This concerns only *contested* names, which several members or devices claim.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +22,16 @@ from smeg.replacing import replace
 def name_handovers(directory: MemberDirectory, changes: Mapping[NodeKey, Member | None]) -> Iterator[Problem]:
     """`changes` has the new state of each member, which is None for a removed one."""
     facts = directory.facts
-    if not (changes := {key: member for key, member in changes.items() if key in facts.members}):
+    changes = {key: member for key, member in changes.items() if key in facts.members}
+    if not changes:
         return
+
     after = replace(facts, members=facts.members.change(changes))
     old = _names(directory, facts)
     new = _names(directory, after)
     for label in old.contested_labels():
-        if heirs := [each for each in _holders(new, label) if each not in _holders(old, label)]:
+        heirs = [each for each in _holders(new, label) if each not in _holders(old, label)]
+        if heirs:
             described = abridged_list([_describe(after, each) for each in heirs])
             hint = "if that is wrong, rename or evict that machine"
             yield Problem("name-moves", f"after this change, {label} resolves to {described}", hint)

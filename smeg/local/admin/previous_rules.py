@@ -22,6 +22,9 @@ from smeg.schedule import Schedule
 
 
 class RulesHistory(Behaviour):
+    """Keeps the last two versions of the rules, packed, the current one last. A *trial* is a change that is rolled back
+    unless it is confirmed in time; it is not recorded before that."""
+
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._seen: SettingsInForce | None = None
@@ -31,9 +34,11 @@ class RulesHistory(Behaviour):
         directory = self._context.directory
         committer = self._context.committer
         settings = directory.facts.settings
-        if settings is not self._seen and directory.own in directory.members and not directory.is_catching_up:
+        is_synced = directory.own in directory.members and not directory.is_catching_up
+        if settings is not self._seen and is_synced:
             self._seen = settings
             self._record(settings)
+
         wanted = self._history if any(self._history) else ()  # A mesh that has never had rules needs no write.
         if wanted != committer.stored.recent_rules and not committer.is_writing_files:
             committer.commit(Change(files=replace(committer.stored, recent_rules=wanted), retry=True))
@@ -41,11 +46,14 @@ class RulesHistory(Behaviour):
 
     def _record(self, settings: SettingsInForce) -> None:
         rules = rules_of(settings.rules.setting)
-        if rules.until or settings.are_rules_lost:
+        is_on_trial = bool(rules.until)
+        if is_on_trial or settings.are_rules_lost:
             return
-        if (rules.text is not None or any(self._history)) and not self._context.authority.is_admin():
+        has_had_rules = rules.text is not None or any(self._history)
+        if has_had_rules and not self._context.authority.is_admin():
             self._history = ()
             return
+
         text = rules.without_version().as_written
         hosts = {name: ids for name, ids in rules.names.items() if _is_host_name(name)}
         # Binding the same text to other machines is no step that `rules undo` could take back.
@@ -57,12 +65,13 @@ class RulesHistory(Behaviour):
     def previous(self, arguments: InMesh) -> Change[PreviousRules]:
         current = self._context.facts.settings.rules.setting
         try:
-            previous, _ = map(unpack, self._history)
+            previous, _ = map(unpack, self._history)  # Also raises if there are fewer than two versions.
         except ValueError:
             message = "the rules are not on trial, and this machine has saved no earlier ones"
             raise LocalError("no-trial", message, "try another admin, or run `smeg-cli rules edit`") from None
         response: PreviousRules = {"text": previous.text, "replaces": current.version if current is not None else 0}
-        if bindings := self._vacant_names(previous):
+        bindings = self._vacant_names(previous)
+        if bindings:
             response["bindings"] = bindings
         return Change(response=response)
 

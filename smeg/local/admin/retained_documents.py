@@ -68,15 +68,18 @@ class _Ranker:
         self._known_nodes = directory.all_known_nodes()
         used = directory.users_by_invite().keys()
         invites = ((key, each) for key, each in directory.issuers.items() if isinstance(each, InviteCertificate))
-        self._surviving_invites = used | {key for key, each in invites if each.issuer not in certificates}
+        of_other_admins = {key for key, each in invites if each.issuer not in certificates}
+        self._surviving_invites = used | of_other_admins
         # An invitation setting holds the tags that an invite gives to its users.
         self._settings_of_used_invites = set(map(tags.invitation_setting_name, used))
 
     def node_certificates(self) -> Iterator[tuple[_Rank, int, bytes]]:
         """The `serial` of a certificate is the time at which its node joined."""
         for key, entry in self._directory.inventory.nodes.items():
+            if entry.state.is_departed:
+                continue
             rank = _Rank.OWN_CERTIFICATE if key == self._directory.own else _Rank.CERTIFICATE
-            for each in () if entry.state.is_departed else entry.member.certified.with_ancestors():
+            for each in entry.member.certified.with_ancestors():
                 if each.admin in self._certificates and each.serial <= self._until:
                     yield rank, each.serial, each.admin_signed_hash
 
@@ -99,9 +102,11 @@ class _Ranker:
             case SettingPart(setting=name):
                 if tags.is_invitation_setting(name) and name not in self._settings_of_used_invites:
                     return _Rank.UNUSED_INVITE
-                if (holder := holder_in(name)) and not holder.node and holder.invite not in self._surviving_invites:
+                holder = holder_in(name)  # Whose access the setting limits: a node's, or that of an invite's users.
+                if holder and not holder.node and holder.invite not in self._surviving_invites:
                     return _Rank.UNUSED_INVITE
-                if (kind := kind_of_setting(name)) is not None:
+                kind = kind_of_setting(name)
+                if kind is not None:
                     return _SETTING_RANKS.get(kind.importance, _Rank.OTHER)
             case InviteRevocation():
                 return _Rank.REVOCATION if document.invite in self._surviving_invites else _Rank.UNUSED_INVITE

@@ -27,6 +27,8 @@ CONNECTED_CHECKS = 3
 
 
 class TokenRetirement(Behaviour):
+    """Signs the cutoffs on an admin's node. A period is *due* if one of its tokens has expired and has no users."""
+
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
@@ -44,7 +46,11 @@ class TokenRetirement(Behaviour):
             return []
         due = self._poll_due_periods()
         self._check_at = schedule.now + CHECK_INTERVAL if due else None
-        self._connected_checks = self._connected_checks + 1 if due and self._is_well_connected() else 0
+        if due and self._is_well_connected():
+            self._connected_checks += 1
+        else:
+            self._connected_checks = 0
+
         if self._connected_checks >= CONNECTED_CHECKS:
             self._connected_checks = 0
             for latest, in_use in due.items():
@@ -68,6 +74,7 @@ class TokenRetirement(Behaviour):
         all_members = directory.with_hidden  # Including offline ephemeral ones.
         if not all_members.all_support_retiring or not self._context.authority.is_admin():
             return {}
+
         retired = directory.retired_tokens()
         self._tokens = {token for token in self._tokens | self._known_tokens() if token not in retired}
         used = {invite[:PREFIX_BYTES] for invite in directory.users_by_invite()}
@@ -93,7 +100,8 @@ class TokenRetirement(Behaviour):
         directory = self._directory
         tokens = {TokenSummary.of(each) for each in directory.issuers.values() if isinstance(each, InviteCertificate)}
         tokens |= {each.token for each in directory.facts.settings.documents.values() if each.token is not None}
-        own = self._context.authority.admin()[0].document.hash[:PREFIX_BYTES]
+        admin, _ = self._context.authority.admin()
+        own = admin.document.hash[:PREFIX_BYTES]
         return {token for token in tokens if token.issuer == own}
 
 
@@ -111,13 +119,15 @@ def exempt_new_token(context: MeshContext, token: TokenSummary) -> tuple[bytes, 
 
 def _cutoff(latest: TokenSummary, previous: ExpiredTokens | None) -> int:
     """The cutoff time for the next list. It never decreases."""
-    return max(latest.deadline + 1, previous.before if previous is not None else 0)
+    previous_cutoff = previous.before if previous is not None else 0
+    return max(latest.deadline + 1, previous_cutoff)
 
 
 def _sign_cutoff(context: MeshContext, latest: TokenSummary, in_use: set[bytes]) -> tuple[bytes, ...]:
     admin, secret = context.authority.admin()
     previous = context.directory.retired_tokens().list_for(latest)
     cutoff = _cutoff(latest, previous)
-    serial = max(cutoff, previous.serial + 1 if previous is not None else 0)
+    lowest_serial = previous.serial + 1 if previous is not None else 0
+    serial = max(cutoff, lowest_serial)
     document = seal_expired_tokens(context.mesh, admin.document, secret, serial, cutoff, in_use, context.wall())
     return admin.document.raw, document.raw

@@ -26,6 +26,9 @@ def mesh_and_signers(directory: MemberDirectory) -> MeshAndSigners:
 
 def signers(directory: MemberDirectory, concurrent: Iterable[ChangeVersion]) -> list[str]:
     """The name of the admin that signed each of these changes."""
-    issuers = (directory.issuers.get(each.change.by) for each in concurrent)
-    holders = (directory.member_of(each) if isinstance(each, AdminCertificate) else None for each in issuers)
-    return [each.record.name if each is not None else "an admin" for each in holders]
+    names: list[str] = []
+    for version in concurrent:
+        issuer = directory.issuers.get(version.change.by)
+        holder = directory.member_of(issuer) if isinstance(issuer, AdminCertificate) else None
+        names.append(holder.record.name if holder is not None else "an admin")
+    return names

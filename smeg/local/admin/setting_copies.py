@@ -34,6 +34,8 @@ STAGGER = 3.0
 
 
 class SettingCopies(Behaviour):
+    """Plans the copies and merges whenever the settings, admins or members change, and signs them after a delay."""
+
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
@@ -49,6 +51,7 @@ class SettingCopies(Behaviour):
         if inputs != self._inputs:
             self._inputs = inputs
             self._plan_signatures(schedule.now)
+
         committer = self._context.committer
         # A copy of an outdated version would replace a newer one that this node still awaits, or has lost from disk.
         lacks_documents = self._directory.is_catching_up or self._directory.facts.settings.loss is not None
@@ -81,7 +84,10 @@ class SettingCopies(Behaviour):
         return states if states and self._context.authority.is_admin() else {}
 
     def _due_copies(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
-        for state in (states[name] for name in LATEST_WINS_SETTINGS if name in states):
+        for name in LATEST_WINS_SETTINGS:
+            if name not in states:
+                continue
+            state = states[name]
             verdicts = self._future_dated(state)
             # Decide only by what will be signed, or admins with different clocks would override each other for ever.
             decided = state.with_verdicts(verdicts)
@@ -94,13 +100,17 @@ class SettingCopies(Behaviour):
         clock = self._directory.facts.settings.clock
         verdicts = dict(state.future_verdicts)
         if clock.is_checked and len(state.concurrent) > 1:
-            for id_ in (each.change.id for each in state.concurrent):
-                verdicts[id_] = verdicts.get(id_, False) or (state.name, id_) in clock.in_future
+            for version in state.concurrent:
+                change_id = version.change.id
+                was_future_dated = verdicts.get(change_id, False)
+                verdicts[change_id] = was_future_dated or (state.name, change_id) in clock.in_future
         return verdicts
 
     def _due_merges(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
-        for values_for_old_release in filter(None, (kind.legacy_values for kind in KINDS)):
-            for state, value in values_for_old_release(states, mesh_and_signers(self._directory)):
+        for kind in KINDS:
+            if kind.legacy_values is None:
+                continue
+            for state, value in kind.legacy_values(states, mesh_and_signers(self._directory)):
                 yield partial(self._signer.sign_merge, state, value)
 
     def _delay(self, states: Mapping[str, MergedState]) -> float:
@@ -111,7 +121,8 @@ class SettingCopies(Behaviour):
         if has_own_trial:
             return 0.0
         up = [key for key in self._directory.admin_nodes() if self._directory.is_up(key)]
-        return SETTLE_SECONDS + STAGGER * (up.index(self._directory.own) if self._directory.own in up else len(up))
+        admins_ahead = up.index(self._directory.own) if self._directory.own in up else len(up)
+        return SETTLE_SECONDS + STAGGER * admins_ahead
 
 
 def _is_simple(state: MergedState) -> bool:

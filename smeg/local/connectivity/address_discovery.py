@@ -32,6 +32,8 @@ def parse_reported_address(raw: bytes) -> Address | None:
 
 
 class AddressDiscovery:
+    """Collects the members' reports, and adopts at most one public address for each IP version."""
+
     def __init__(self) -> None:
         self._reports: OrderedDict[bytes, Address] = OrderedDict()
         """The address that each member has reported, by the member's CURVE key."""
@@ -61,7 +63,8 @@ class AddressDiscovery:
         for version in (4, 6):
             votes = Counter(address for address in reported if address.version == version)
             for address, count in votes.items():
-                if count >= MIN_AGREEING and 2 * count > votes.total() and self._agreed.get(version) != address:
+                has_majority = count >= MIN_AGREEING and 2 * count > votes.total()
+                if has_majority and self._agreed.get(version) != address:
                     self._agreed[version] = address
                     self._dials.clear()
         return tuple(str(self._agreed[version]) for version in sorted(self._agreed))
@@ -72,7 +75,8 @@ class AddressDiscovery:
             if address != self._agreed.get(address.version) and self._dials[address] < MAX_EXTRA_DIALS:
                 self._dials[address] += 1
                 if len(self._dials) > MAX_REPORTS:
-                    del self._dials[next(iter(self._dials))]
+                    oldest = next(iter(self._dials))
+                    del self._dials[oldest]
                 return True
         return False
 

@@ -50,6 +50,7 @@ ROUND_TIMEOUT = 5.0
 ROUND_TRIPS = 6
 """Round trips until a tester can report a success: five for its handshake, one for the request."""
 SPARE_TRIPS = 2
+"""Further round trips that the requester waits, as a margin."""
 
 RATE = 0.5
 """Tests per second for one member."""
@@ -89,7 +90,8 @@ class Outcome(Enum):
 def majority_outcome(results: Collection[m.DialBackResult]) -> Outcome | None:
     """None if there is no majority. A tester on the same network may reach this node when nobody else can, so its
     result counts only if there are no others."""
-    counted = [result for result in results if result.outside] or results
+    from_outside = [result for result in results if result.outside]
+    counted = from_outside or results
     failures = [outcome for outcome in map(Outcome.of_result, counted) if outcome is not Outcome.DIALLABLE]
     if 2 * len(failures) == len(counted):
         return None
@@ -107,7 +109,9 @@ class Round:
         self._began_at = now
         self._pings: dict[NodeKey, bool] = {}
         """By tester, whether this node has answered its ping."""
-        self.ends_at = now + max(ROUND_TIMEOUT, round_trip.time_for(ROUND_TRIPS + SPARE_TRIPS)) if testers else now
+        self.ends_at = now
+        if testers:
+            self.ends_at += max(ROUND_TIMEOUT, round_trip.time_for(ROUND_TRIPS + SPARE_TRIPS))
         self.unanswered = list(testers)
         self.results: dict[NodeKey, m.DialBackResult] = {}
         self.inconclusive: dict[NodeKey, bool] = {}
@@ -129,14 +133,17 @@ class Round:
     def add_result(self, message: m.Received, now: float) -> None:
         """Record a tester's `DIAL_BACK_RESULT`. Raises `RemoteError` if it is malformed."""
         _, items = unpack(message.payload)
-        lengths = (NUMBER_BYTES, None, 1) if len(items) == 3 else (NUMBER_BYTES, None)  # Older releases send no ping.
+        has_ping = len(items) == 3  # Older releases send none.
+        lengths = (NUMBER_BYTES, None, 1) if has_ping else (NUMBER_BYTES, None)  # None allows any length.
         number, result, *ping = expect(items, *lengths)
         tester = message.sender
         if tester is None or tester not in self.unanswered or int.from_bytes(number, "big") != self._number:
             return
+
         self.unanswered.remove(tester)
         if not self.unanswered:
             self.ends_at = now
+
         if ping:
             self._pings[tester] = ping[0] != b"\0"
         if len(result) == INCONCLUSIVE_BYTES:
@@ -162,10 +169,15 @@ class Round:
 
     def _row(self, tester: NodeKey, name: str) -> PortTest:
         row: PortTest = {"member": name}
-        if (result := self.results.get(tester)) is not None:
-            row["tcp"], row["udp"], row["outside"] = result.tcp, result.udp, result.outside
+        result = self.results.get(tester)
+        if result is not None:
+            row["tcp"] = result.tcp
+            row["udp"] = result.udp
+            row["outside"] = result.outside
         if tester in self.inconclusive:
-            row["tcp"], row["udp"], row["outside"] = True, None, self.inconclusive[tester]
+            row["tcp"] = True
+            row["udp"] = None  # Unknown: the tester's own network may have blocked it.
+            row["outside"] = self.inconclusive[tester]
         if tester in self._pings:
             row["ping"] = self._pings[tester]
         return row
@@ -185,10 +197,14 @@ class DialBackResponder:
         member = members.get(message.sender) if message.sender is not None else None
         if member is None:
             return []
+
         can_be_pinged = member.record.protocol >= Since.PINGS
         can_be_dialled = member.may_be_peer and member.record.wireguard
-        if not (can_be_dialled or can_be_pinged) or not self._rate_limits.take(member.key, now):
+        if not (can_be_dialled or can_be_pinged):
             return []
+        if not self._rate_limits.take(member.key, now):
+            return []
+
         round_number = int.from_bytes(number, "big")
         key = Secret(secret)
         ping = str(member.address) if can_be_pinged else ""
@@ -207,7 +223,8 @@ class DialBackResponder:
 
 
 def _encode_result(test: m.DialledBack, reach: m.UdpReach) -> bytes:
-    if (result := test.found) is None:
+    result = test.found
+    if result is None:
         return b""
     test_scope = m.UdpReach.PRIVATE if is_private(test.address) else m.UdpReach.INTERNET
     is_inconclusive = result.tcp and not result.udp and reach < test_scope

@@ -34,6 +34,8 @@ HOLD_RESET_AFTER = 4 * MAX_HOLD_DOWN
 
 
 class Hysteresis:
+    """Turns the outcomes of single rounds into the stable one, `accepted`."""
+
     def __init__(self) -> None:
         self.accepted = Outcome.DIALLABLE
         """Changes only between success and failure, not from one kind of failure to another."""

@@ -36,7 +36,15 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, unpack
 
 
+def _with_first(first: Endpoint, endpoints: Iterable[Endpoint]) -> tuple[Endpoint, ...]:
+    """Put an endpoint in front, without duplicates and within the limit of a record."""
+    unique = dict.fromkeys((first, *endpoints))
+    return tuple(unique)[:MAX_ENDPOINTS]
+
+
 class OwnRole(Behaviour):
+    """Applies the table above. In a *dial-back test*, other members try to connect to this node's endpoints."""
+
     def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
         self._context = context
         self._settings = settings
@@ -105,13 +113,16 @@ class OwnRole(Behaviour):
         contents = replace(configured, relays=self._interface.relays)
         if allowed is Role.CLIENT or self._settings.role.is_client:
             return contents
-        if (forwarded := self._forwarded_endpoints()) is not None:
+
+        forwarded = self._forwarded_endpoints()
+        if forwarded is not None:
             gossip, wireguard = forwarded
             contents = replace(
                 contents,
-                gossip=tuple(dict.fromkeys((gossip, *contents.gossip)))[:MAX_ENDPOINTS],
-                wireguard=tuple(dict.fromkeys((wireguard, *contents.wireguard)))[:MAX_ENDPOINTS],
+                gossip=_with_first(gossip, contents.gossip),
+                wireguard=_with_first(wireguard, contents.wireguard),
             )
+
         outcome = self._reachability.outcome
         if self._settings.role is RoleSetting.PEER or outcome is Outcome.DIALLABLE:
             return contents
@@ -144,7 +155,8 @@ class OwnRole(Behaviour):
 
     def _may_be_behind_nat(self, nat_address: str) -> bool:
         """Whether this host has addresses of the same IP version as `nat_address`, and all of them are private."""
-        own = [endpoint.host for endpoint in self._settings.gossip if (":" in endpoint.host) == (":" in nat_address)]
+        is_ipv6 = ":" in nat_address
+        own = [endpoint.host for endpoint in self._settings.gossip if (":" in endpoint.host) == is_ipv6]
         return bool(own) and all(map(is_private, own))
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -169,7 +181,8 @@ class OwnRole(Behaviour):
         if self._context.publisher.certified.role is Role.CLIENT or self._settings.role is not RoleSetting.AUTO:
             return ""
         is_diallable = self._reachability.outcome is Outcome.DIALLABLE
-        if (reason := self._reason_to_stay_peer()) is not None:
+        reason = self._reason_to_stay_peer()
+        if reason is not None:
             has_failed_tests = not is_diallable and self._reachability.outcome is not Outcome.UNTESTED
             return f"{reason}, although other members cannot connect to it" if has_failed_tests else reason
         if not is_diallable:

@@ -50,7 +50,8 @@ class SuspendAndRoamingDetector:
 
     def addresses_read(self, own_addresses: Collection[str], sources: Collection[str] = ()) -> m.SleptOrMoved | None:
         """A host keeps its addresses when its default route moves, or its link comes back. Only `sources` show that."""
-        before, self._own_addresses = self._own_addresses, frozenset(own_addresses)
+        before = self._own_addresses
+        self._own_addresses = frozenset(own_addresses)
         has_new_source = not self._sources.issuperset(sources)
         self._sources = frozenset(sources)
         if before == self._own_addresses and not has_new_source:

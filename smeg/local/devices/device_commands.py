@@ -2,7 +2,8 @@
 
 The list of devices is saved first, as `statics`. Then it is gossiped in an annex, and the devices are added to the
 WireGuard interface. A device without `details` comes from the older command `export --static`. A device may have a
-backup peer (`spare`), and a `proof` that its key holder has chosen this peer.
+backup peer (`spare`), and a `proof` that its key holder has chosen this peer. It `is_listed` if it fits into the annex
+that older members read, too. A request is `remote` if an admin has sent it from another node.
 """
 
 from __future__ import annotations
@@ -61,6 +62,8 @@ def _devices_to_publish(context: MeshContext) -> tuple[Device, ...]:
 
 
 class DeviceCommands:
+    """Changes the list of this peer's devices: plain WireGuard clients, such as phones, that run no daemon."""
+
     def __init__(self, context: MeshContext, served: ServedDevices) -> None:
         self._context = context
         self._served = served
@@ -82,7 +85,8 @@ class DeviceCommands:
         wall = self._context.wall()
         # A member may stay after its certificate has expired.
         until = publisher.certified.expires if publisher.certified.expires > wall else wall + CERTIFICATE_LIFETIME
-        expires = min(wall + (arguments.get("expires") or device_list.LIFETIME), until)
+        lifetime = arguments.get("expires") or device_list.LIFETIME
+        expires = min(wall + lifetime, until)
         others, added = self._new_device(arguments, expires)
         if not added.is_listed:
             message = f"this peer already has {len(others)} devices, and no room for another from `export --static`"
@@ -92,9 +96,11 @@ class DeviceCommands:
     @method_handles(commands.ADD_DEVICE)
     def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
         others, added = self._new_device(arguments, self._expiry(arguments, default=NEVER))
-        added = replace(added, details=with_address(self._context, self._details(added, arguments), added.is_listed))
+        details = self._details(added, arguments)
+        added = replace(added, details=with_address(self._context, details, added.is_listed))
         if arguments.get("remote"):  # That admin signs the tags itself.
             return self._save_new(others, added)
+
         new = tags_for_new_machine(self._context, arguments)
         documents, _ = change_tags(self._context, self._context.directory.own, added, new.tags)
         change = self._save_new(others, added, documents)
@@ -115,11 +121,13 @@ class DeviceCommands:
         if arguments.get("replaces") not in (None, wireguard_text(old.wireguard)):
             message = f"nothing was changed: {old.name} has got a new file meanwhile"
             raise LocalError("device-changed", message, "to revoke that file too, run this again")
+
         expires = self._expiry(arguments, default=NEVER if arguments.get("never_expires") else old.expires)
         remaining = without_device(self._committer.stored.statics, old.name)
         others, new = self._append(remaining, old.name, arguments["wireguard"], expires)
         if new.wireguard == old.wireguard:
             raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
+
         new = replace(new, is_listed=new.is_listed and old.is_listed)  # Older members would reject its IPv4 address.
         new = replace(new, details=inherit_details(context, self._details(new, arguments, old), old))
         documents = () if arguments.get("remote") else carry_over(context, old, new, resolved_tags(context, arguments))
@@ -159,6 +167,7 @@ class DeviceCommands:
             raise LocalError("key-changing", message, "try again when an admin's daemon has signed the new key")
         if new.wireguard in self._context.facts.evicted_devices:
             raise LocalError("key-taken", "an admin has evicted the device with this key", "make another key")
+
         listed = [each for each in (*others, new) if each.is_listed]
         fits = self._context.publisher.annexes.fits(device_list.LABEL, device_list.body(listed))
         return others, replace(new, is_listed=fits and len(listed) <= device_list.MAX_LISTED)
@@ -177,10 +186,16 @@ class DeviceCommands:
             "remarks": [],
             "changed": True,
         }
-        if not new.is_listed and (older := device_list.blind_members(self._context.directory.members)):
-            response["unseen_by"] = abridged_list(older)
-        if (backup := backup_peer_of(new, self._context.directory.members)) is not None:
-            response["spare"] = describe_backup_peer(self._context.directory.members[backup])
+
+        members = self._context.directory.members
+        if not new.is_listed:
+            older_members = device_list.blind_members(members)
+            if older_members:
+                response["unseen_by"] = abridged_list(older_members)
+        backup = backup_peer_of(new, members)
+        if backup is not None:
+            response["spare"] = describe_backup_peer(members[backup])
+
         # After an error, the saved key would stay without its file.
         return replace(self._save_devices((*others, new), response), documents=documents, annexes_may_fail=True)
 
@@ -205,7 +220,8 @@ class DeviceCommands:
     def enable(self, arguments: commands.EnableDeviceRequest) -> Change[SwitchedDevice]:
         context = self._context
         device = self._own_device(arguments["name"])
-        if (limit := context.facts.settings.limit_of_device(device)).has_ended(context.wall()):
+        limit = context.facts.settings.limit_of_device(device)
+        if limit.has_ended(context.wall()):
             message = f"the access of {device.name} expired on {utc_text(limit.ends or 0)}"
             hint = f"ask an admin to run `smeg-cli grant {context.directory.mesh_name} {device.name} --lasts DURATION`"
             raise LocalError("device-expired", message, hint)
@@ -217,10 +233,12 @@ class DeviceCommands:
         if device.details is None:
             message = f"{device.name} is from `export --static`, so it cannot be disabled or enabled"
             raise LocalError("bad-argument", message, f"give it a new file with `smeg-cli device renew {device.name}`")
+
         details = device.details.with_disabled(disabled)
         if device.details.disabled and not disabled:
             details = replace(details, last_enabled=action)
         after = replace(device, details=details)
+
         backup = self._context.directory.members.get(NodeKey(device.details.spare))
         backup_name = backup.record.name if backup else None
         response = SwitchedDevice(name=device.name, spare=backup_name, changed=after != device)
@@ -235,13 +253,18 @@ class DeviceCommands:
             is_match = name in (device.name, f"{device.name}.{context.publisher.record.name}")
             if is_match and device.wireguard not in context.facts.evicted_devices:
                 return device
+        raise self._no_such_device(name)
+
+    def _no_such_device(self, name: str) -> LocalError:
+        """The error says so if the device belongs to another peer, or has expired."""
+        context = self._context
         owners = (device.primary_peer or peer for peer, device in context.facts.devices.values() if device.name == name)
         peers = sorted(context.directory.members[key].record.name for key in owners if key != context.directory.own)
         if not peers and name in context.expired_devices:
             message = f"the device {name} expired on {utc_text(context.expired_devices[name])}, and was removed"
-            raise LocalError("unknown-static", message, f"give it a new file with `smeg-cli device add {name}`")
+            return LocalError("unknown-static", message, f"give it a new file with `smeg-cli device add {name}`")
         hint = f"run this on the device's own peer: {', '.join(peers)}" if peers else "see `smeg-cli device list`"
-        raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
+        return LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
 
     def _check_is_peer(self, new_device: str | None = None) -> None:
         """Raise `LocalError` if this node is a client, or publishes no WireGuard endpoint."""
@@ -252,8 +275,10 @@ class DeviceCommands:
 
     def _hint_to_use_peer(self, new_device: str | None) -> str:
         directory = self._context.directory
-        if new_device and (peer := better_peer(directory, self._context.publisher.record, can_serve=False)):
-            return f"run `smeg-cli device add {directory.mesh_name} {new_device}` on {peer}"
+        if new_device:
+            peer = better_peer(directory, self._context.publisher.record, can_serve=False)
+            if peer:
+                return f"run `smeg-cli device add {directory.mesh_name} {new_device}` on {peer}"
         peers = sorted(member.record.name for member in directory.members.values() if member.role is Role.PEER)
         return f"run this on a peer: {', '.join(peers[:_PEERS_SHOWN]) or 'the mesh has none at the moment'}"
 

@@ -55,12 +55,15 @@ class DeviceExpiry(Behaviour):
         evicted = context.facts.evicted_devices
         kept = tuple(each for each in stored.statics if each.expires > wall and each.wireguard not in evicted)
         backed_up = self._devices_backed_up_here()
+
         waits = [each.expires - wall for each in (*kept, *backed_up) if wall < each.expires < NEVER]
         self._check_at = schedule.now + min(POLL_SECONDS, *waits) if waits else None
+
         expired = {(each.expires, each.wireguard) for each in backed_up if each.expires <= wall}
         remembered = tuple(sorted(expired.union(stored.expired_devices))[-MAX_REMEMBERED:])
         if (kept, remembered) == (stored.statics, stored.expired_devices):
             return []
+
         context.expired_devices |= {each.name: each.expires for each in stored.statics if each.expires <= wall}
         context.committer.commit(Change(files=replace(stored, statics=kept, expired_devices=remembered), retry=True))
         return self._announce()  # Remove the tunnels at once, even if the disk is full.

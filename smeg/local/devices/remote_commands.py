@@ -48,18 +48,24 @@ _LATE_CHANGE_SECONDS = 24 * 3600.0
 
 
 class _Call(Struct):
+    """One command in progress. The request is resent until the peer responds, first without and then with a nonce."""
+
     request: DeviceRequest
     admin_key: Secret
     command: Command[Any, Any]
     arguments: Mapping[str, Any]
     peer_name: str
     renewed: Device | None
+    """For a renewal, the device with its old key."""
     reply_to: int | None
     """The id of the user's request. None once that has timed out."""
     deadline: float
     send_at: float | None = 0.0
+    """When to send the request next: 0 for at once, None for never."""
     nonce: bytes = b""
+    """From the peer's challenge; empty until that has arrived."""
     result: dict[str, Any] | None = None
+    """The peer's response, once it has arrived."""
 
     @property
     def has_new_key(self) -> bool:
@@ -84,9 +90,17 @@ class RemoteCommands(Behaviour):
         body = control_protocol.encode_request(control_protocol.Command(command.name, arguments))
         if len(body) > MAX_BODY:
             raise LocalError("request-too-big", "the request is too large to send", "shorten its arguments")
+
         sent = DeviceRequest(context.mesh, context.directory.own, peer.key, context.entropy(ID_BYTES), body)
         self._calls[sent.id] = _Call(
-            sent, admin_key, command, arguments, peer.record.name, renewed, request.request_id, now + TIMEOUT_SECONDS
+            request=sent,
+            admin_key=admin_key,
+            command=command,
+            arguments=arguments,
+            peer_name=peer.record.name,
+            renewed=renewed,
+            reply_to=request.request_id,
+            deadline=now + TIMEOUT_SECONDS,
         )
 
     def _usable_peer(self, text: str) -> Member:
@@ -101,7 +115,8 @@ class RemoteCommands(Behaviour):
         return peer
 
     def _renewed(self, peer: NodeKey, arguments: Mapping[str, Any]) -> Device:
-        if (old := self._listed(peer, arguments.get("replaces"))) is None:
+        old = self._listed(peer, arguments.get("replaces"))
+        if old is None:
             message = f"nothing was changed: {arguments['name']} has got a new file meanwhile"
             raise LocalError("device-changed", message, "to revoke that file too, run this again")
         check_renewable(self._context, peer, old, resolved_tags(self._context, arguments))
@@ -114,11 +129,14 @@ class RemoteCommands(Behaviour):
         return next((each for each in self._devices_of(peer) if wireguard_text(each.wireguard) == key), None)
 
     def receive(self, sender: NodeKey, payload: bytes) -> list[Message]:
+        """Handle another admin's request to this node, or a peer's challenge or response to a request from here."""
         with suppress_codes("malformed"):
             kind, items = unpack(payload)
             if kind is PayloadKind.DEVICE_REQUEST:
                 return self._verifier.receive(sender, items)
-            id_, body = expect(items, ID_BYTES, ID_BYTES if kind is PayloadKind.DEVICE_CHALLENGE else None)
+
+            body_length = ID_BYTES if kind is PayloadKind.DEVICE_CHALLENGE else None  # None allows any length.
+            id_, body = expect(items, ID_BYTES, body_length)
             call = self._calls.get(id_)
             if call is None or call.request.peer != sender:
                 return []
@@ -130,14 +148,15 @@ class RemoteCommands(Behaviour):
                 answer = read_response(call.command, body)
                 if isinstance(answer, Problem):
                     return self._fail(call, replace(answer, message=f"on {call.peer_name}: {answer.message}"))
-                call.result, call.send_at = answer, None
+                call.result = answer
+                call.send_at = None
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
         out: list[Message] = []
         for call in list(self._calls.values()):
-            is_answered = call.result is not None or call.reply_to is None
-            if is_answered and self._has_arrived(call) and not self._context.has_pending_change(schedule.now):
+            awaits_only_replica = call.result is not None or call.reply_to is None  # Answered, or timed out.
+            if awaits_only_replica and self._has_arrived(call) and not self._context.has_pending_change(schedule.now):
                 out += self._complete(call)
             elif schedule.is_due(call.deadline):
                 out += self._time_out(call, schedule.now)
@@ -152,10 +171,10 @@ class RemoteCommands(Behaviour):
             new = self._listed(call.request.peer, call.arguments["wireguard"])
             return new is not None and new.details is not None
         if call.command in (commands.DISABLE_DEVICE, commands.ENABLE_DEVICE):
-            named = (
-                each.details for each in self._devices_of(call.request.peer) if each.name == call.arguments["name"]
-            )
-            return all(each and each.disabled == (call.command is commands.DISABLE_DEVICE) for each in named)
+            should_be_disabled = call.command is commands.DISABLE_DEVICE
+            devices = self._devices_of(call.request.peer)
+            named = (each.details for each in devices if each.name == call.arguments["name"])
+            return all(details and details.disabled == should_be_disabled for details in named)
         return True
 
     def _complete(self, call: _Call) -> list[Message]:
@@ -178,7 +197,9 @@ class RemoteCommands(Behaviour):
         assert new is not None, "it has arrived"
         if call.renewed is None:
             chosen = tags_for_new_machine(context, call.arguments)
-            return change_tags(context, peer, new, chosen.tags)[0], access_of_new(context, chosen)
+            documents, _ = change_tags(context, peer, new, chosen.tags)
+            return documents, access_of_new(context, chosen)
+
         new_tags = resolved_tags(context, call.arguments)
         old_tags = tags_of_device(peer, call.renewed, context.facts.settings.merged_states)
         access = commands.DeviceAccess(guest=True) if GUEST in old_tags | new_tags else commands.DeviceAccess()
@@ -190,6 +211,7 @@ class RemoteCommands(Behaviour):
         hint = "`smeg-cli device list` shows whether it was made" if may_have_run else "see `smeg-cli status`"
         out = self._fail(call, Problem("peer-unanswered", message, hint))
         if may_have_run and call.has_new_key and call.reply_to is not None:
+            # Keep watching the replica, to sign for the new key if the change arrives late.
             self._calls[call.request.id] = replace(
                 call, reply_to=None, send_at=None, deadline=now + _LATE_CHANGE_SECONDS
             )

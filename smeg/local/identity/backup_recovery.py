@@ -45,6 +45,8 @@ def _devices_digest(annexes: Mapping[str, Annex]) -> bytes:
 
 
 class BackupRecovery:
+    """Compares a restored node's files with the *replicated* record and annexes, which other members have kept."""
+
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._publisher = context.publisher

@@ -200,7 +200,9 @@ class DuplicateDetector:
         return out
 
     def _resume(self, now: float) -> None:
-        self.pause, self._id, self._started_at = None, self._random.randbytes(RANDOM_BYTES), now
+        self.pause = None
+        self._id = self._random.randbytes(RANDOM_BYTES)
+        self._started_at = now
         for mesh, state in self._meshes.items():
             # The duplicate may have raised its counter by `COUNTER_SKIP` when it learned of this pause.
             self._used_counters[mesh] = max(state.duplicate_counter, state.inputs.counter) + COUNTER_SKIP

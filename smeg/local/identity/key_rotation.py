@@ -33,11 +33,15 @@ from smeg.schedule import Schedule
 
 DAY = 24 * 3600
 CHECK_INTERVAL = 30.0
+"""Seconds between two checks of whether the old key can be deleted."""
+_DEVICES_SHOWN = 5
 KEEP_FORMER_KEY = 120
 """Seconds for which the old key stays on disk after it expires, because its interface has to be removed first."""
 
 
 class KeyRotation(Behaviour):
+    """The rotating node's side. Its state is on disk: the `planned` key before the switch, the `former` one after."""
+
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
@@ -59,8 +63,10 @@ class KeyRotation(Behaviour):
         stored = self._committer.stored
         if stored.planned is not None:
             body = self._request(stored.planned.secret, stored.planned.overlap)
+        elif self._is_overlap_cut_short():
+            body = self._request(stored.wireguard, overlap=0)
         else:
-            body = self._request(stored.wireguard, overlap=0) if self._is_overlap_cut_short() else b""
+            body = b""
         self._publisher.annexes.set(LABEL, body)
 
     def _request(self, secret: Secret, overlap: int) -> bytes:
@@ -100,15 +106,19 @@ class KeyRotation(Behaviour):
 
     def _check_can_rotate(self, stored: StoredMesh) -> None:
         """Devices have this node's key in their config files. A "spare file" is the one for a backup peer."""
-        if own_devices := stored.statics:
+        own_devices = stored.statics
+        if own_devices:
             message = f"{len(own_devices)} devices without smeg-node have a key of this node in their files"
             hint = "remove them first (`smeg-cli device remove`), and give them new configurations afterwards"
             raise LocalError("has-devices", message, hint)
-        if devices := still_valid(self._context.backup_devices, self._wall()):
-            names = ", ".join(device.name for device in devices[:5])
+
+        devices = still_valid(self._context.backup_devices, self._wall())
+        if devices:
+            names = ", ".join(device.name for device in devices[:_DEVICES_SHOWN])
             message = f"the spare files of devices have the current key of this node: {names}"
             hint = "remove them first: `smeg-cli device remove` on their peer, or `smeg-cli evict` on an admin"
             raise LocalError("has-devices", message, hint)
+
         if stored.former is not None and stored.former.until > self._wall():
             seconds = stored.former.until - self._wall()
             time_left = f"{seconds // 3600} h" if seconds >= 2 * 3600 else f"{seconds // 60 + 1} min"
@@ -132,7 +142,8 @@ class KeyRotation(Behaviour):
             "only_new": [],
             "changed": wall < former.until,
         }
-        return self._change_keys(replace(stored, former=replace(former, until=min(former.until, wall))), response)
+        ended = replace(former, until=min(former.until, wall))
+        return self._change_keys(replace(stored, former=ended), response)
 
     def _change_keys(self, stored: StoredMesh, response: Rotated | None = None) -> Change[Rotated]:
         def saved(now: float) -> list[Message]:
@@ -189,8 +200,11 @@ class KeyRotation(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         """Delete the old key some time after it has expired."""
         stored = self._committer.stored
-        if stored.former is not None and not self._committer.is_writing_files and schedule.is_due(self._check_at):
+        if stored.former is None or self._committer.is_writing_files:
+            return []
+        if schedule.is_due(self._check_at):
             self._check_at = schedule.now + CHECK_INTERVAL
-            if self._wall() >= stored.former.until + KEEP_FORMER_KEY and not self._is_overlap_cut_short():
+            is_obsolete = self._wall() >= stored.former.until + KEEP_FORMER_KEY
+            if is_obsolete and not self._is_overlap_cut_short():
                 self._committer.commit(self._change_keys(replace(stored, former=None)))
         return []

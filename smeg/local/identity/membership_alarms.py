@@ -23,6 +23,7 @@ from smeg.schedule import Schedule
 WARNING_PERIOD = 30 * DAY
 """In seconds. An admin should have renewed the certificate before it gets this close to its expiry."""
 CHECK_INTERVAL = 600.0
+_NAMES_SHOWN = 5
 _PROBLEMS = {
     Verdict.EXPIRED: (
         kinds.MEMBERSHIP_EXPIRED,
@@ -65,12 +66,17 @@ def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool, ou
     message = f"no admin of {mesh} has renewed the certificate of this node, which {end}"
     if not outdated:
         return kinds.CERTIFICATE_EXPIRING.problem(f"{message}; it stays a member, but nobody can join", mesh=mesh)
-    names = ", ".join(sorted(outdated)[:5]) + (f" and {len(outdated) - 5} more" if len(outdated) > 5 else "")
+    names = ", ".join(sorted(outdated)[:_NAMES_SHOWN])
+    if len(outdated) > _NAMES_SHOWN:
+        names += f" and {len(outdated) - _NAMES_SHOWN} more"
     message += f"; it stays a member, except for the older versions on {names}"
     return kinds.CERTIFICATE_EXPIRING.problem(message, "outdated", names=names, mesh=mesh)
 
 
 class MembershipAlarms(Behaviour):
+    """Watches two dates: the expiry of this node's certificate, which admins renew, and the *end* of its access, which
+    an admin may have set in a signed `limit`."""
+
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._name = context.directory.mesh_name
@@ -95,12 +101,15 @@ class MembershipAlarms(Behaviour):
     def check_member(self) -> None:
         """Raise `LocalError` if this node has lost its membership but still runs the mesh, which it has to leave before
         it can use a new token. A `removed` node needs no check, because it stops the mesh."""
-        if (problem := problem_of(self._verdict, self._name)) is not None:
-            hint = f"run `smeg-cli leave-mesh {self._name}`, then join again with the new token"
-            if self._verdict is Verdict.EXPIRED and (expiry := self._end_problem) is not None:
-                problem = replace(expiry, message=f"{expiry.message}, and an invitation does not extend it")
-                hint = f"{expiry.hint}; or {hint}"
-            raise LocalError(problem.code, problem.message, hint)
+        problem = problem_of(self._verdict, self._name)
+        if problem is None:
+            return
+        hint = f"run `smeg-cli leave-mesh {self._name}`, then join again with the new token"
+        expiry = self._end_problem
+        if self._verdict is Verdict.EXPIRED and expiry is not None:
+            problem = replace(expiry, message=f"{expiry.message}, and an invitation does not extend it")
+            hint = f"{expiry.hint}; or {hint}"
+        raise LocalError(problem.code, problem.message, hint)
 
     def why_removed(self) -> Problem | None:
         """Call this only if `removed` is true. None if the node has left voluntarily (`has_left`)."""
@@ -110,7 +119,8 @@ class MembershipAlarms(Behaviour):
             message = f"this node was an ephemeral member of {self._name}, and was offline for too long"
             return kinds.EPHEMERAL_MEMBERSHIP_ENDED.problem(message)
         directory = self._context.directory
-        if (entry := directory.inventory.nodes.get(directory.own)) is not None and entry.state is State.LEFT:
+        entry = directory.inventory.nodes.get(directory.own)
+        if entry is not None and entry.state is State.LEFT:
             message = f"a backup of this node was restored, from a membership of {self._name} that has ended"
             return kinds.REPLACED_BY_RESTORE.problem(message)
         return kinds.EVICTED.problem(f"an admin evicted this node from {self._name}")
@@ -135,8 +145,10 @@ class MembershipAlarms(Behaviour):
         """The note or the problem about the end in this node's limit, if one is due."""
         directory = self._context.directory
         own = directory.members.get(directory.own) or directory.past_end.get(directory.own)
-        if own is None or (ends := own.limit.ends) is None:
+        if own is None or own.limit.ends is None:
             return None
+        ends = own.limit.ends
+
         access = f"this node's access to {self._name}"
         node = node_id(own.key)[:SHORT_ID_LENGTH]
         tags = directory.facts.settings.tags_of(own)
@@ -144,7 +156,10 @@ class MembershipAlarms(Behaviour):
         if own.key in directory.past_end:
             message = f"{access} expired on {utc_text(ends)}"
             return kinds.MEMBERSHIP_EXPIRED.problem(message, remedy or "extend", mesh=self._name, node=node)
-        wait = ends - min(WARNING_PERIOD, (ends - own.limit.since) // 4) - self._context.wall()
+
+        last_quarter = (ends - own.limit.since) // 4
+        warn_from = ends - min(WARNING_PERIOD, last_quarter)
+        wait = warn_from - self._context.wall()
         if wait > 0 and owners.NEEDS_SIGN_IN not in tags:
             schedule.wake_at(schedule.now + min(wait, CHECK_INTERVAL))
             return None

@@ -40,6 +40,8 @@ class _Offer(Struct, frozen=True):
 
 
 class OwnCertificate(Behaviour):
+    """Looks for a newer certificate of this node whenever the mesh's documents change."""
+
     def __init__(self, context: MeshContext, role: OwnRole, key_rotation: KeyRotation) -> None:
         self._context = context
         self._role = role
@@ -56,7 +58,8 @@ class OwnCertificate(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         if not self._has_to_wait(schedule.now) and schedule.is_due(self._check_at):
             self._check_at = None
-            if (offer := self._newest_offer()) is not None:
+            offer = self._newest_offer()
+            if offer is not None:
                 self._committer.commit(replace(self._start_using(offer), on_failed=self._roll_back))
         return []
 
@@ -100,7 +103,8 @@ class OwnCertificate(Behaviour):
         """The newest certificate that is newer than this node's: an offered one for its keys, or one that it has
         adopted since its backup."""
         usable = [each for each in self._offers() if self._has_own_keys(each.certified)]
-        if (adopted := self._adopted_since_backup()) is not None:
+        adopted = self._adopted_since_backup()
+        if adopted is not None:
             usable.append(adopted)
         newest = max(usable, key=lambda offer: (offer.renewed_at, offer.admission[-1]), default=None)
         return newest if newest is not None and newest.renewed_at > self._last_renewed_at() else None
@@ -114,7 +118,8 @@ class OwnCertificate(Behaviour):
         certificate = self._context.verifier.read(own.certified.raw_certificate)
         if not isinstance(certificate, NodeCertificate) or certificate.renewal is None:
             return None
-        if (admin := self._directory.issuers.get(certificate.issuer)) is None:
+        admin = self._directory.issuers.get(certificate.issuer)
+        if admin is None:
             return None
         admission = admin.document.raw, certificate.document.raw
         certified = verify_admission(self._committer.stored.id, admission, self._context.verifier)
@@ -129,14 +134,16 @@ class OwnCertificate(Behaviour):
     def _last_renewed_at(self) -> int:
         saved = map(self._context.verifier.read, self._committer.stored.admission)
         certificates = (each for each in saved if isinstance(each, NodeCertificate))
-        return max((renewed_at(each) for each in certificates if each.key == self._publisher.certified.node), default=0)
+        own = (each for each in certificates if each.key == self._publisher.certified.node)
+        return max(map(renewed_at, own), default=0)
 
     def _offers(self) -> Iterator[_Offer]:
         """The valid certificates for this node's key that current admins offer."""
         admins = {admin.document.hash: admin for admin in self._directory.admins}
         own_key = base64(self._directory.own).encode()
         bodies = (annex.body for annex in annexes_with_label(self._directory.facts.annexes, LABEL).values())
-        for raw in (raw for body in bodies if body for raw in offered_certificates(body, own_key)):
+        offered = (raw for body in bodies if body for raw in offered_certificates(body, own_key))
+        for raw in offered:
             with suppress(RemoteError):  # Skip an invalid offer.
                 certificate = self._context.verifier.read(raw)
                 if isinstance(certificate, NodeCertificate) and certificate.issuer in admins:

@@ -26,6 +26,8 @@ the same time."""
 
 
 class PresenceReporter(Behaviour):
+    """Renews the report when it is a month old. Dates are in days since 1970, and timers in monotonic seconds."""
+
     def __init__(self, context: MeshContext) -> None:
         self._own = context.directory.own
         self._directory = context.directory
@@ -48,7 +50,9 @@ class PresenceReporter(Behaviour):
 
     def begin(self, now: float) -> None:
         """Set the report for the first record after a start."""
-        self._check_at = self._no_check_before = now + STARTUP_GRACE
+        self._no_check_before = now + STARTUP_GRACE
+        self._check_at = self._no_check_before
+
         writer = self._publisher.writer
         self._admission_day = writer.certified.serial // DAY
         today = self._wall() // DAY
@@ -96,8 +100,10 @@ class PresenceReporter(Behaviour):
         today = self._wall() // DAY
         if today >= self._admission_day:
             return today
-        days = sorted(report.day for report in self._reports())[-2:]
-        return days[0] if days and days[0] >= self._admission_day else None
+        latest_two = sorted(report.day for report in self._reports())[-2:]
+        if latest_two and latest_two[0] >= self._admission_day:
+            return latest_two[0]
+        return None
 
     def _last_seen_days(self, today: int) -> dict[bytes, int]:
         """By key prefix, the day on which each of this node's successors in key order was last seen. If no limit cuts
@@ -122,7 +128,10 @@ class PresenceReporter(Behaviour):
             return today
         report = read_presence_report(self._directory.members[node].record.presence_report)
         # Trust the member's own report for a month, because other nodes may not have checked during that time.
-        days = [report.day] if report is not None and 0 <= today - report.day < MONTH else []
+        days: list[int] = []
+        if report is not None and 0 <= today - report.day < MONTH:
+            days.append(report.day)
+
         prefix = node[:KEY_PREFIX_BYTES]
         if prefix in self._seen_in_previous_report:
             return max([*days, self._seen_in_previous_report[prefix]])

@@ -7,7 +7,6 @@ names from it (`smeg/names/index.py`).
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import reduce
 from typing import Any
 
 from smeg import messages as m
@@ -58,9 +57,13 @@ class OwnProfile(Behaviour):
     def _with_configured(self, profile: NodeProfile) -> NodeProfile:
         """Apply the configuration. Its alias overrides the saved one, so there is none until it is claimed. Raises
         `ValueError` if the result exceeds the limits of a profile."""
-        if alias := self._settings.alias:
-            profile = replace(profile, alias=alias if alias == self._claimed_alias else "")
-        return reduce(NodeProfile.with_service, self._settings.services, profile)
+        alias = self._settings.alias
+        if alias:
+            is_claimed = alias == self._claimed_alias
+            profile = replace(profile, alias=alias if is_claimed else "")
+        for service in self._settings.services:
+            profile = profile.with_service(service)
+        return profile
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.SelfConfigured):
@@ -117,7 +120,8 @@ class OwnProfile(Behaviour):
         before = self._context.committer.stored.profile.alias
         change: Change[Any] = self._change_alias(label_or_text(arguments["alias"]))
         assert change.response is not None
-        return replace(change, response={**change.response, "replaced": before if change.response["changed"] else ""})
+        replaced = before if change.response["changed"] else ""
+        return replace(change, response={**change.response, "replaced": replaced})
 
     def _change_alias(self, alias: str) -> Change[ChangedProfile]:
         if not self._settings.alias:
@@ -155,6 +159,7 @@ class OwnProfile(Behaviour):
             raise set_in_configuration_error("services", f"the service {name}")
 
     def _change(self, command: str, edit: Callable[[NodeProfile], NodeProfile]) -> Change[ChangedProfile]:
+        """Save the edited profile, and publish it in a new record. `command` is for the hint in an error."""
         publisher = self._context.publisher
         stored = self._context.committer.stored
         try:
@@ -162,11 +167,13 @@ class OwnProfile(Behaviour):
             published = self._with_configured(profile)
         except ValueError as error:
             raise LocalError("bad-argument", str(error), f"see `smeg-cli {command} --help`") from error
+
         response: ChangedProfile = {**published.api_row(), "changed": profile != stored.profile}
         if not response["changed"]:
             return Change(response=response)
         if profile.alias and profile.alias != stored.profile.alias:
             _check_alias_is_free(self._context, profile.alias)
+
         before = publisher.writer.wanted.profile
 
         def failed(problem: Problem, now: float) -> list[Message]:
@@ -188,12 +195,14 @@ def _check_alias_is_free(context: MeshContext, alias: str) -> None:
         is_taken = member.key != directory.own and alias in (member.record.profile.alias, name)
         if not is_taken or may_share_alias(context.publisher.certified, member.certified):
             continue
+
         kind = "alias" if alias == member.record.profile.alias else "name"
         node = node_id(member.key)[:12]
         dead = directory.is_pruned(member.key)
         message = f"{alias} is the {kind} of {name}, {node}{', which is offline' if dead else ''}"
         hint = "choose another alias"
-        if dead or (own is not None and name == own.record.name):
+        has_same_name = own is not None and name == own.record.name
+        if dead or has_same_name:
             # After a reinstallation a host is a new node. Only an admin can confirm that the old one is gone.
             evict = f"smeg-cli evict {directory.mesh_name} {node}"
             hint = f"if {node} is this host before a reinstallation, run `{evict}` on the node with the admin key"
