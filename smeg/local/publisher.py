@@ -44,6 +44,8 @@ earlier documents."""
 
 
 class Publisher:
+    """Signs and commits this node's changed documents in one mesh, as soon as rate limits and conflicts allow."""
+
     def __init__(self, directory: MemberDirectory, identity: Secret, committer: Committer) -> None:
         self._mesh = committer.stored.id
         self._directory = directory
@@ -134,7 +136,9 @@ class Publisher:
     def _publish_annexes(self, schedule: Schedule) -> None:
         # Commands wait for annexes with new contents, but not for those that are only signed again.
         has_new_contents = self.annexes.has_unsigned_bodies
-        if schedule.is_due(self._annexes_at()) and (annexes := self.annexes.sign_changes(schedule.now)):
+        is_due = schedule.is_due(self._annexes_at())
+        annexes = self.annexes.sign_changes(schedule.now) if is_due else None
+        if annexes:
             self._committer.commit_annexes(annexes, blocks_commands=has_new_contents)
         elif not self.annexes.has_changes and not self._has_to_wait():
             # Commands that cancel each other leave no annexes to wait for.
@@ -151,13 +155,17 @@ class Publisher:
     def _annexes_at(self) -> float | None:
         """When to sign the next annexes. None if nothing has changed, or if they have to wait."""
         due = self.annexes.next_signing_at()
-        return None if due is None or self._has_to_wait() else max(due, self._conflicts.paused_until)
+        if due is None or self._has_to_wait():
+            return None
+        return max(due, self._conflicts.paused_until)
 
     def _record_at(self, now: float) -> float | None:
         """When to sign the next record. None if nothing has changed, or if it has to wait."""
         if not self.writer.has_changes() or self._has_to_wait():
             return None
-        return now if self.writer.has_changed_relay() else max(self._next_record_at, self._conflicts.paused_until)
+        if self.writer.has_changed_relay():
+            return now  # A client is unreachable until its new relay is published.
+        return max(self._next_record_at, self._conflicts.paused_until)
 
     def _has_to_wait(self) -> bool:
         return self.is_recovering or self._committer.has_unpublished_documents

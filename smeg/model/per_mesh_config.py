@@ -20,4 +20,8 @@ def entry_for_mesh(settings: Mapping[str, T], mesh: str, name: str) -> T | None:
 
 def unmatched_keys(settings: Iterable[str], meshes: Mapping[str, str]) -> list[str]:
     """The section keys in `settings` that belong to none of these meshes. `meshes` maps ids to names."""
-    return [key for key in settings if not any(entry_for_mesh({key: True}, *mesh) for mesh in meshes.items())]
+
+    def names_a_mesh(key: str) -> bool:
+        return any(entry_for_mesh({key: True}, mesh, name) for mesh, name in meshes.items())
+
+    return [key for key in settings if not names_a_mesh(key)]

@@ -40,9 +40,12 @@ def _refuses(signed: SignedRules, connection: Incoming, own: NodeKey, entities: 
     # `sides_at` returns the entities at an address, with its owner first.
     source = next(iter(evaluator.sides_at(connection.client, is_source=True)), None)
     destination = next(iter(evaluator.sides_at(connection.server, is_source=False)), None)
-    if source is None or destination is None or not _is_filtered_here(source.entity, destination.entity, own):
+    if source is None or destination is None:
         return False
-    return not evaluator.verdict(source, destination, (Service("tcp", connection.port, connection.port),)).allowed
+    if not _is_filtered_here(source.entity, destination.entity, own):
+        return False
+    service = Service("tcp", connection.port, connection.port)
+    return not evaluator.verdict(source, destination, (service,)).allowed
 
 
 def _is_filtered_here(client: Entity, server: Entity, own: NodeKey) -> bool:
@@ -55,5 +58,8 @@ def _is_filtered_here(client: Entity, server: Entity, own: NodeKey) -> bool:
 
 
 def _host(text: str) -> Network:
-    address = ip_address(text.partition("%")[0])
-    return ip_network((address.ipv4_mapped if isinstance(address, IPv6Address) else None) or address)
+    without_zone, _, _ = text.partition("%")
+    address = ip_address(without_zone)
+    if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
+        return ip_network(address.ipv4_mapped)
+    return ip_network(address)

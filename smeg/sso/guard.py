@@ -22,9 +22,13 @@ from smeg.rate_limits import TokenBuckets
 from smeg.sso import pages
 from smeg.sso.settings import Settings
 
-RATE, BURST = 2.0, 120.0
-"""Requests of one source: for each second, and at once. An office shares one address."""
+RATE = 2.0
+"""Requests of one source per second."""
+BURST = 120.0
+"""Requests of one source at once. An office shares one address."""
 _MAX_SOURCES = 10_000
+_SOURCE_BYTES = 8
+"""An IPv6 /64. An IPv4 address is shorter, so it is kept whole."""
 _MAX_BODY = 4096
 _BODY_SECONDS = 10.0
 _HEADERS = {
@@ -65,6 +69,8 @@ def problem_page(problem: Problem) -> Response:
 
 
 class Guard:
+    """Wraps handlers with a rate limit, a check of the origin, a limit on the body, and security headers."""
+
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._requests = TokenBuckets(RATE, BURST, total=None, most=_MAX_SOURCES)
@@ -76,7 +82,8 @@ class Guard:
             try:
                 response = await run_in_threadpool(handler, await self._admit(request))
             except SmegError as error:
-                response = problem_page(problem := public_problem(error.problem))
+                problem = public_problem(error.problem)
+                response = problem_page(problem)
                 if path == JOIN_PATH:
                     response = JSONResponse({"error": problem_row(problem)}, response.status_code)
             response.headers.update(_HEADERS)
@@ -93,14 +100,23 @@ class Guard:
         return Visit(request, await _read_body(request), source)
 
     def _source(self, request: Request) -> bytes:
-        """Only the last forwarded address is the reverse proxy's own word."""
-        forwarded = ",".join(request.headers.getlist("X-Forwarded-For")) if self._settings.certificate is None else ""
-        with suppress(ValueError):
-            address = ip_address(
-                forwarded.rpartition(",")[2].strip() or (request.client.host if request.client else "")
-            )
-            return ((isinstance(address, IPv6Address) and address.ipv4_mapped) or address).packed[:8]
-        return b""
+        """The key for the rate limit: the client's address, or its IPv6 /64. Empty if the address is not known."""
+        text = ""
+        is_behind_proxy = self._settings.certificate is None
+        if is_behind_proxy:
+            # Only the last forwarded address is the reverse proxy's own word.
+            forwarded = ",".join(request.headers.getlist("X-Forwarded-For"))
+            text = forwarded.rpartition(",")[2].strip()
+        if not text and request.client:
+            text = request.client.host
+
+        try:
+            address = ip_address(text)
+        except ValueError:
+            return b""
+        if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
+            return address.ipv4_mapped.packed
+        return address.packed[:_SOURCE_BYTES]
 
 
 async def _read_body(request: Request) -> bytes:
@@ -108,7 +124,8 @@ async def _read_body(request: Request) -> bytes:
     with suppress(TimeoutError, ClientDisconnect):
         async with asyncio.timeout(_BODY_SECONDS):
             async for chunk in request.stream():
-                if len(body := body + chunk) > _MAX_BODY:
+                body += chunk
+                if len(body) > _MAX_BODY:
                     break
             else:
                 return body

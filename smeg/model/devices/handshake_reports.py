@@ -4,7 +4,8 @@ The reports also decide failover. A device may have a primary and a backup peer.
 `epoch` serves it, and the primary if both are equal. When the device connects to the one that does not serve it, that
 peer takes over by raising its epoch above the other's. No clocks are compared, and the other peer need not be alive.
 
-Members up to 1.7.0 read only the annex `LABEL`, so it has the listed devices. The others are spread over `_SHARDS`.
+Members up to 1.7.0 read only the annex `LABEL`, so it has the devices that are in the peer's device list (`listed`).
+The others are spread over `_SHARDS`.
 """
 
 from __future__ import annotations
@@ -49,7 +50,8 @@ def bodies(reports: Mapping[bytes, HandshakeReport], listed: Container[bytes]) -
     """The bodies for all `LABELS`. Only keys that were made to collide can fill a shard; then the first ones stay."""
     parts: dict[str, dict[bytes, HandshakeReport]] = {label: {} for label in LABELS}
     for key, report in reports.items():
-        part = parts[LABEL if key in listed and len(parts[LABEL]) < _MAX_ENTRIES else _shard_of(key)]
+        fits_main_annex = key in listed and len(parts[LABEL]) < _MAX_ENTRIES
+        part = parts[LABEL if fits_main_annex else _shard_of(key)]
         if report != NO_HANDSHAKE and len(part) < _MAX_ENTRIES:
             part[key] = report
     return {label: body(part) for label, part in parts.items()}
@@ -58,7 +60,10 @@ def bodies(reports: Mapping[bytes, HandshakeReport], listed: Container[bytes]) -
 def published_report(annexes: Annexes, peer: NodeKey, wireguard: bytes) -> HandshakeReport:
     of_peer = annexes.get(peer, {})
     for label in (LABEL, _shard_of(wireguard)):
-        if label in of_peer and (report := _read(of_peer[label].body).get(wireguard[:_PREFIX_BYTES])):
+        if label not in of_peer:
+            continue
+        report = _read(of_peer[label].body).get(wireguard[:_PREFIX_BYTES])
+        if report:
             return report
     return NO_HANDSHAKE
 

@@ -16,7 +16,10 @@ _VERSION = b"\1"
 
 
 def body(ports: Iterable[int] | None) -> bytes:
-    return b"" if ports is None else _VERSION + b"".join(port.to_bytes(2) for port in sorted(ports))
+    """`ports` is None for a member with a kernel interface."""
+    if ports is None:
+        return b""
+    return _VERSION + b"".join(port.to_bytes(2) for port in sorted(ports))
 
 
 def published_ports(annexes: Annexes, member: NodeKey) -> list[int] | None:

@@ -34,7 +34,9 @@ class ExitChain(Struct, frozen=True):
 
     def may_be_used_by(self, user: str, uses_any: bool) -> bool:
         """Whether another exit, with the id `user`, can use the one with this chain without a loop."""
-        return user not in self.named and len(self.named) < MAX_CHAIN and not (uses_any and self.is_open)
+        may_contain_user = user in self.named or len(self.named) >= MAX_CHAIN
+        may_choose_each_other = uses_any and self.is_open
+        return not may_contain_user and not may_choose_each_other
 
 
 def chain_through(own: str, upstream: str, upstream_chain: ExitChain) -> ExitChain:

@@ -1,4 +1,4 @@
-"""Names and merges the settings that hold limits (`smeg/documents/limits.py`).
+"""Names and merges the settings that hold *limits*: caps on permissions and expiry (`smeg/documents/limits.py`).
 
 | Name of the setting | Holder |
 |---|---|
@@ -50,7 +50,9 @@ class Holder(NamedTuple):
 def holder_in(setting: str) -> Holder | None:
     """The inverse of `Holder.setting`. None for any other name."""
     match = _NAME.fullmatch(setting)
-    return Holder(_decode(match[1]), _decode(match[2])) if match and any(match.groups()) else None
+    if match is None or not any(match.groups()):
+        return None
+    return Holder(invite=_decode(match[1]), node=_decode(match[2]))
 
 
 def device_setting_name(device: Device) -> str:
