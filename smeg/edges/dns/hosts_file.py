@@ -42,6 +42,8 @@ _FORCED_ATTEMPTS = 3
 
 
 class _Inputs(NamedTuple):
+    """What one call of `HostsFile.write` asks for. The fields are arguments of `with_names`."""
+
     names: list[HostEntry]
     resolvable: frozenset[str]
     hostname: str
@@ -49,12 +51,15 @@ class _Inputs(NamedTuple):
 
 
 class HostsFile:
+    """Edits one hosts file. It remembers its last write, to skip a repetition and to recognise its own lines."""
+
     def __init__(self, path: str, zone: str = "smeg") -> None:
         self._path = path
         self._zone = zone
         self._all_meshes: dict[Network, tuple[str, ...]] = {}
         """Every mesh ever passed to `write`, so that lines of meshes that this node has left are recognised."""
         self._busy_since: float | None = None
+        """Since when the lease has been refused. None if the last attempt got it."""
         self._last_write: tuple[_Inputs, tuple[int, ...]] | None = None
         """The inputs of the last write and the file's fingerprint after it, for skipping redundant writes."""
         self._own_lines: OwnPairs = frozenset()
@@ -96,29 +101,40 @@ class HostsFile:
         try:
             if self._last_write == (inputs, _fingerprint(os.stat(self._path))):
                 return True
-            return any(self._try_rewrite(inputs, now, force) for _ in range(_FORCED_ATTEMPTS if force else 1))
+            attempts = _FORCED_ATTEMPTS if force else 1
+            return any(self._try_rewrite(inputs, now, force) for _ in range(attempts))
         except OSError as error:
-            # The systemd unit makes /etc read-only except for this file. A file that replaces it is read-only, too.
-            reason = f"{_REPLACED_REASON}, or it is read-only" if error.errno == EROFS else error.strerror or str(error)
+            reason = error.strerror or str(error)
+            if error.errno == EROFS:
+                # The systemd unit makes /etc read-only except for this file. A file that replaces it is read-only, too.
+                reason = f"{_REPLACED_REASON}, or it is read-only"
             raise _write_error(self._path, reason, is_full=error.errno == ENOSPC) from error
 
     def _try_rewrite(self, inputs: _Inputs, now: float, force: bool) -> bool:
+        """One compare-and-swap. Returns False if the file is busy, or has changed since it was read."""
         with self._open() as file:
             old = _read(file)
         new = with_names(old, **inputs._asdict(), meshes=self._all_meshes, zone=self._zone, written=self._own_lines)
+
         with self._open() as file:
-            if not (self._may_write(file, now) or force) or _read(file) != old:
+            may_write = self._may_write(file, now)  # Takes the lease, so it is called even with `force`.
+            if not may_write and not force:
+                return False
+            if _read(file) != old:
                 return False
             _write_difference(file.fileno(), old, new)
             self._last_write = inputs, _fingerprint(os.fstat(file.fileno()))
-        self.short_names, self._own_lines = short_names_in(new), own_pairs(new)
+
+        self.short_names = short_names_in(new)
+        self._own_lines = own_pairs(new)
         self._removals += removed_from_unmarked_lines(old, new)
         return True
 
     @contextmanager
     def _open(self) -> Iterator[FileIO]:
         with open(self._path, "r+b", buffering=0) as file:
-            if not os.fstat(file.fileno()).st_nlink:
+            is_deleted = os.fstat(file.fileno()).st_nlink == 0
+            if is_deleted:
                 raise _write_error(self._path, f"{_REPLACED_REASON}, and this service still sees the old one")
             yield file
 
@@ -126,13 +142,14 @@ class HostsFile:
         """Take the lease. Returns whether that has worked, or has failed for `BUSY_TIMEOUT`."""
         if _try_take_lease(file):
             self._busy_since = None
-        elif self._busy_since is None:
+            return True
+        if self._busy_since is None:
             self._busy_since = now
-        return self._busy_since is None or now >= self._busy_since + BUSY_TIMEOUT
+        return now >= self._busy_since + BUSY_TIMEOUT
 
 
 class _HostsFileInHelper(HostsFile):
-    """Has the root helper write the file. The helper uses its own clock instead of `now`."""
+    """Has the root helper, the daemon's privileged process, write the file. It uses its own clock instead of `now`."""
 
     def write(
         self,
@@ -187,6 +204,7 @@ def _try_take_lease(file: FileIO) -> bool:
 
 
 def _write_difference(file: int, before: bytes, after: bytes) -> None:
+    """Change the file's contents from `before` to `after`, starting at the first page that differs."""
     if len(after) > len(before):
         # Write the additional bytes at the end first. If the disk is full, the rest of the file is still untouched.
         try:
@@ -194,11 +212,14 @@ def _write_difference(file: int, before: bytes, after: bytes) -> None:
         except OSError:
             os.ftruncate(file, len(before))
             raise
+
     end = min(len(before), len(after))
     old = before[:end]
     new = after[:end]
     changed_pages = (at for at in range(0, end, _PAGE) if old[at : at + _PAGE] != new[at : at + _PAGE])
-    _write(file, new, next(changed_pages, end))
+    first_change = next(changed_pages, end)
+    _write(file, new, first_change)
+
     if len(after) < len(before):
         os.ftruncate(file, len(after))
 

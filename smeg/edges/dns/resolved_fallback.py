@@ -45,6 +45,7 @@ def _assess(own: Collection[Server]) -> _Assessment:
 
 
 def _fingerprint() -> object:
+    """An opaque value that changes with resolved's files and the host's DNS settings."""
     change_times = []
     for file in _RESOLVED_FILES:
         with suppress(OSError):
@@ -69,22 +70,32 @@ class FallbackMonitor:
 
     def poll(self, resolved_runs: bool, now: float) -> bool:
         """Returns whether `depends_on_fallback` is up to date. Otherwise call this again soon."""
-        if self._running is None:
-            if not resolved_runs:
-                self.depends_on_fallback = False
-                self._last_fingerprint = None
-            elif (fingerprint := _fingerprint()) != self._last_fingerprint or now >= self._recheck_at:
-                self._last_fingerprint, self._running = fingerprint, self._executor.submit(_assess, self._own_servers())
-        elif self._running.done():
-            self._apply(self._running.result(), now)
-            self._running = None
+        if self._running is not None:
+            if self._running.done():
+                self._apply(self._running.result(), now)
+                self._running = None
+        elif resolved_runs:
+            self._start_if_due(now)
+        else:
+            self.depends_on_fallback = False
+            self._last_fingerprint = None
         return self._running is None
+
+    def _start_if_due(self, now: float) -> None:
+        fingerprint = _fingerprint()
+        if fingerprint != self._last_fingerprint or now >= self._recheck_at:
+            self._running = self._executor.submit(_assess, self._own_servers())
+            self._last_fingerprint = fingerprint
 
     def _apply(self, assessment: _Assessment, now: float) -> None:
         if assessment.error and assessment.error != self._error:
             self._warn(assessment.error)
         self._error = assessment.error
-        self._recheck_at = now + READ_AGAIN_SECONDS if assessment.is_at_risk or assessment.error else inf
+
+        needs_polling = assessment.is_at_risk or bool(assessment.error)
+        self._recheck_at = now + READ_AGAIN_SECONDS if needs_polling else inf
+
+        # After an error, an earlier result stays valid.
         if not assessment.error or self.depends_on_fallback is None:
             self.depends_on_fallback = assessment.is_at_risk and not assessment.has_other_servers
 

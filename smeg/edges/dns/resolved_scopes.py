@@ -1,5 +1,8 @@
 """Reads systemd-resolved's DNS scopes (servers with their routing domains) over D-Bus (org.freedesktop.resolve1(5)).
 
+There is a global scope, one for each *link* (a network interface), and one for each *delegate* (a `.dns-delegate`
+file). The *manager* is resolved's main D-Bus object.
+
 The `resolv.conf` that resolved writes is not enough: it lacks ports and routing domains.
 """
 
@@ -86,7 +89,9 @@ _INTERFACES = {_Manager: "Manager", _Link: "Link", _Delegate: "DnsDelegate"}
 def read_servers() -> tuple[set[Server], set[Server]]:
     """The global servers with those of all links, and the fallback servers. Raises `UnknownScopesError`."""
     manager = _read_properties(_Manager, _PATH)
-    return {_to_server(each, {}) for each in manager.servers}, {_to_server(each, {}) for each in manager.fallback}
+    regular = {_to_server(each, interfaces={}) for each in manager.servers}
+    fallback = {_to_server(each, interfaces={}) for each in manager.fallback}
+    return regular, fallback
 
 
 def read_link_scopes(names: Collection[str]) -> dict[str, Scope]:
@@ -102,14 +107,22 @@ def read_scopes(own: Collection[Server]) -> list[Scope]:
     manager = _read_properties(_Manager, _PATH)
     links = _read_relevant_links(manager)
     interfaces = dict(socket.if_nameindex())
+
     global_scope = _global_scope(manager, _global_servers(manager, links), interfaces).without(own)
     link_scopes = {index: _link_scope(manager, index, link, interfaces).without(own) for index, link in links.items()}
     delegates = [_delegate_scope(manager, each, interfaces).without(own) for each in _read_delegates()]
-    suppressing_fallback = (global_scope, *link_scopes.values(), *(each for each in delegates if each.is_default_route))
+
+    # resolved uses its fallback servers only while none of these scopes has a server.
+    default_delegates = [each for each in delegates if each.is_default_route]
+    suppressing_fallback = (global_scope, *link_scopes.values(), *default_delegates)
     if not any(each.servers for each in suppressing_fallback):
         global_scope = _global_scope(manager, manager.fallback, interfaces).without(own)
-    in_use = (index for index, link in links.items() if link.protocols & _UNICAST_DNS and index in interfaces)
-    return [global_scope, *(link_scopes[index] for index in in_use), *delegates]
+
+    link_scopes_in_use: list[Scope] = []
+    for index, link in links.items():
+        if link.protocols & _UNICAST_DNS and index in interfaces:
+            link_scopes_in_use.append(link_scopes[index])
+    return [global_scope, *link_scopes_in_use, *delegates]
 
 
 def _read_relevant_links(manager: _Manager) -> dict[int, _Link]:
@@ -118,7 +131,8 @@ def _read_relevant_links(manager: _Manager) -> dict[int, _Link]:
     links = _read_links(candidates - {_GLOBAL_INDEX, _LOOPBACK_INDEX})
     # A loopback server that none of these links has looks global, but may belong to any other link.
     if any(each.link == _LOOPBACK_INDEX for each in _global_servers(manager, links)):
-        links |= _read_links(dict(socket.if_nameindex()).keys() - links.keys())
+        all_indexes = {index for index, _ in socket.if_nameindex()}
+        links |= _read_links(all_indexes - links.keys())
     return links
 
 
@@ -150,7 +164,7 @@ def _current_first(
 
 def _read_delegates() -> list[_Delegate]:
     listed = run(["busctl", "--json=short", "call", _SERVICE, _PATH, f"{_SERVICE}.Manager", "ListDelegates"])
-    if "Unknown method" in listed.error:
+    if "Unknown method" in listed.error:  # Before version 258.
         return []
     if not listed.worked:
         raise UnknownScopesError(listed.error)
@@ -181,7 +195,8 @@ def _to_server(listed: _ListedServer, interfaces: dict[int, str]) -> Server:
     has_zone = address.version == 6 and address.is_link_local and listed.link in interfaces
     host = f"{address}%{interfaces[listed.link]}" if has_zone else str(address)
     # 0 is the default port. smegmesh sends only plain DNS, so it cannot use the port of DNS over TLS.
-    return host, PORT if listed.port in (0, _TLS_PORT) else listed.port
+    port = PORT if listed.port in (0, _TLS_PORT) else listed.port
+    return host, port
 
 
 def _read_links(indexes: Iterable[int]) -> dict[int, _Link]:

@@ -42,10 +42,12 @@ class Upstream(Struct, frozen=True):
 
 
 def is_on_this_host(server: Server) -> bool:
-    address = ip_address(server[0].partition("%")[0])
+    host, _ = server
+    address = ip_address(host.partition("%")[0])
     if address.is_loopback or address.is_unspecified:
         return True
-    return any(each.address == address for each in (ipv4_addresses() if address.version == 4 else ipv6_addresses()))
+    own_addresses = ipv4_addresses() if address.version == 4 else ipv6_addresses()
+    return any(each.address == address for each in own_addresses)
 
 
 def is_upstream_known() -> bool:
@@ -57,8 +59,11 @@ def read_upstream(own: Collection[Server]) -> Upstream:
     """`own` are this daemon's DNS endpoints, which are excluded. May block for seconds."""
     if not resolved.is_running():
         listed = _default_scope(_listed_servers() or ())
-        lenient = listed if listed.servers else _default_scope(_remote_only(servers_in_all_files()))
-        return Upstream(scopes=(listed,), for_endpoints=(lenient,))
+        if listed.servers:
+            return Upstream(scopes=(listed,), for_endpoints=(listed,))
+        guessed = _default_scope(_remote_only(servers_in_all_files()))
+        return Upstream(scopes=(listed,), for_endpoints=(guessed,))
+
     try:
         scopes = tuple(read_scopes(own))
     except UnknownScopesError as error:
@@ -102,7 +107,8 @@ class UpstreamReader:
             callback(self._latest, now)
         else:
             self._waiting.append(callback)
-            self._running = self._running or self._executor.submit(read_upstream, self._own_servers())
+            if self._running is None:
+                self._running = self._executor.submit(read_upstream, self._own_servers())
 
     def forget(self) -> None:
         """Invalidate the cache, and repeat a read that may have begun before the change."""
@@ -112,6 +118,7 @@ class UpstreamReader:
             self._running = self._executor.submit(read_upstream, self._own_servers())
 
     def act(self, schedule: Schedule) -> None:
+        """Poll the running read. Once it has finished, call the waiting callbacks."""
         if self._running is None:
             return
         if not self._running.done():
@@ -119,7 +126,8 @@ class UpstreamReader:
             return
         self._latest = self._running.result()
         self._valid_until = schedule.now + VALID_FOR
-        waiting, self._waiting, self._running = self._waiting, [], None
+        self._running = None
+        waiting, self._waiting = self._waiting, []
         for callback in waiting:
             callback(self._latest, schedule.now)
 

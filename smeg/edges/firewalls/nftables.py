@@ -55,9 +55,10 @@ def has_chain(table: str, name: str) -> bool:
 
 
 def _object_exists(request: int, family: str, names: bytes) -> bool:
+    header = bytes([_FAMILIES[family], 0, 0, 0])  # `struct nfgenmsg`.
     try:
         with closing(Netlink(NETLINK_NETFILTER)) as kernel:
-            return bool(kernel.request(request, GET, bytes([_FAMILIES[family], 0, 0, 0]) + names))
+            return bool(kernel.request(request, GET, header + names))
     except OSError as error:
         # The last two come from a kernel without nftables.
         if error.errno in (errno.ENOENT, errno.EPROTONOSUPPORT, errno.EINVAL):
@@ -88,10 +89,14 @@ class NftablesTable:
         table is replaced. `preamble` is a script to run before that, in the same transaction."""
         if rules == self._rules and not preamble and self.is_intact():
             return ""
+
         can_update = bool(update) and not preamble and self.is_intact()
-        is_updated = run(_LOAD_COMMAND, update, TIMEOUT_SECONDS).worked if can_update else False
-        full_script = preamble + replacement_script(self._family, self._name, rules)
-        error = "" if is_updated else run(_LOAD_COMMAND, full_script, TIMEOUT_SECONDS).error
+        if can_update and run(_LOAD_COMMAND, update, TIMEOUT_SECONDS).worked:
+            error = ""
+        else:
+            full_script = preamble + replacement_script(self._family, self._name, rules)
+            error = run(_LOAD_COMMAND, full_script, TIMEOUT_SECONDS).error
+
         self._rules = None if error else rules
         self._generation = nftables_generation()
         self._listing = self._list()
@@ -120,4 +125,5 @@ class NftablesTable:
         listed = run(["nft", *self._list_options, "list", "table", self._family, self._name], timeout=TIMEOUT_SECONDS)
         if listed.error and self.exists():
             logging.getLogger(__name__).warning("cannot list the nftables table %s: %s", self._name, listed.error)
-        return _DYNAMIC_ELEMENTS.sub(r"\1", _ELEMENT_COUNT.sub("", listed.output))
+        without_counts = _ELEMENT_COUNT.sub("", listed.output)
+        return _DYNAMIC_ELEMENTS.sub(r"\1", without_counts)

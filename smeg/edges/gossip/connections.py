@@ -7,7 +7,8 @@
 - Keys: a key with too many connections loses the one that it has used least recently.
 
 A connection is cut with shutdown(2), and libzmq then closes it. ZeroMQ's own way to close one would wait for a client
-that does not read. `curve` is a public CURVE key (ZeroMQ's).
+that does not read. `curve` is a public CURVE key (ZeroMQ's). A *chunk* is a piece of a connection's byte stream, as
+libzmq delivers it. A *key query* asks for this node's public key, in place of a handshake.
 """
 
 from __future__ import annotations
@@ -157,7 +158,9 @@ class Connections:
         self._open[descriptor] = connection = Connection(descriptor, address, source, now)
         self._silent.add(descriptor, source)
         self._non_members.add(connection)
-        if (oldest := self._silent.oldest_over_limit(source)) is not None:
+
+        oldest = self._silent.oldest_over_limit(source)
+        if oldest is not None:
             self.flooded_by = source
             self.flooded_at = now
             self.cut(self._open[oldest])
@@ -176,8 +179,11 @@ class Connections:
         connection = self._open.get(descriptor)
         if connection is None or connection.address != address.partition("%")[0]:
             return None
-        if connection.curve or (connection.routing_id and not _is_later(routing_id, connection.routing_id)):
+        if connection.curve:
             return None
+        if connection.routing_id and not _is_later(routing_id, connection.routing_id):
+            return None
+
         self._by_routing_id.pop(connection.routing_id, None)
         self.handshakes.discard(connection.source, connection)
         connection.routing_id = routing_id
@@ -190,18 +196,22 @@ class Connections:
         """Record a message from the holder of `curve`. Returns whether it is the first of an open connection."""
         if connection.descriptor == CLOSED_DESCRIPTOR:
             return False
+
         same_key = self._by_key.setdefault(curve, [])
-        if is_first := not connection.curve:
+        is_first = not connection.curve
+        if is_first:
             connection.curve = curve
             same_key.append(connection)
             self._silent.discard(connection.descriptor)
             self._to_measure[connection] = None
             if len(same_key) > self._limits.max_inbound_per_key:
-                self.cut(same_key[0])
+                least_recently_used = same_key[0]
+                self.cut(least_recently_used)
         elif same_key[-1] is not connection:
             same_key.remove(connection)
             same_key.append(connection)
         self._to_measure.move_to_end(connection, last=False)
+
         if connection in self._non_members and curve in members:
             self._non_members.remove(connection)
             self._strangers.discard(connection.descriptor)
@@ -266,7 +276,7 @@ class Connections:
         after `read_until` may be unread, so that time does not count against a handshake."""
         self._swept_at = now
         for connection in list(self._non_members):
-            connection.started_at = min(connection.started_at, now)
+            connection.started_at = min(connection.started_at, now)  # `set_members` leaves it infinite.
             if connection.opening == QUERY and _has_sent_key_answer(connection):
                 self._shut_down(connection)
             elif self._has_timed_out(connection, now, read_until):
@@ -313,11 +323,12 @@ class Connections:
 
 
 def _has_sent_key_answer(connection: Connection) -> bool:
-    """libzmq writes on a thread of its own."""
+    """libzmq writes on a thread of its own, so only TCP's counter shows that more than the greeting has left."""
     info = descriptors.tcp_info(connection.descriptor)
     return info is None or info.sent > GREETING_BYTES
 
 
 def _is_later(routing_id: bytes, other: bytes) -> bool:
     """libzmq numbers its connections with a 32-bit counter, which starts anywhere."""
-    return 0 < (int.from_bytes(routing_id) - int.from_bytes(other)) % 2**32 < 2**31
+    distance = (int.from_bytes(routing_id) - int.from_bytes(other)) % 2**32
+    return 0 < distance < 2**31  # Serial number arithmetic (RFC 1982).

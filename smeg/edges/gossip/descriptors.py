@@ -70,13 +70,15 @@ def round_trip(descriptor: int) -> RoundTrip:
 def receive_idle_time(descriptor: int) -> float | None:
     """Seconds since data arrived; 0 if the receive window may be closed; None if the connection is closed."""
     with suppress(OSError), _wrap_descriptor(descriptor, *_TCP_SOCKET) as tcp:
-        milliseconds: int = _LAST_DATA.unpack(tcp.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _LAST_DATA.size))[0]
+        info = tcp.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _LAST_DATA.size)
+        milliseconds: int = _LAST_DATA.unpack(info)[0]
         (unread,) = struct.unpack("i", fcntl.ioctl(descriptor, termios.FIONREAD, bytes(4)))
         return milliseconds / 1000 if unread < _FULL_WINDOW_BYTES else 0.0
     return None
 
 
 def is_backing_off(descriptor: int) -> bool:
+    """Whether TCP is retransmitting, with a timeout of at least `LONG_RTO_SECONDS`."""
     if (info := _read_tcp_info(descriptor, _RETRANSMISSION.size)) is None:
         return False
     retransmits, rto = _RETRANSMISSION.unpack(info)
@@ -93,7 +95,8 @@ def local_address(descriptor: int) -> str:
 def local_port(descriptor: int) -> int:
     """0 if the connection is closed."""
     with suppress(OSError), _wrap_descriptor(descriptor) as connection:
-        if _ip_of(name := connection.getsockname()) is not None:
+        name = connection.getsockname()
+        if _ip_of(name) is not None:
             return int(name[1])
     return 0
 
@@ -101,7 +104,8 @@ def local_port(descriptor: int) -> int:
 def remote_address(descriptor: int) -> str:
     """The remote address, spelled like libzmq's `Peer-Address` without a zone. Empty if the connection is closed."""
     with suppress(OSError), _wrap_descriptor(descriptor) as connection:
-        if isinstance(name := connection.getpeername(), tuple):
+        name = connection.getpeername()
+        if isinstance(name, tuple):
             return str(name[0])
     return ""
 

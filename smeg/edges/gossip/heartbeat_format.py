@@ -52,11 +52,13 @@ def unseal(datagram: bytes, key: bytes, previous: bytes = b"") -> tuple[int, byt
     header = datagram[: _HEADER.size]
     tag = datagram[_HEADER.size : _HEADER.size + _TAG_BYTES]
     body = datagram[_HEADER.size + _TAG_BYTES :] or previous
-    if len(tag) != _TAG_BYTES or not body or len(body) % _ENTRY_BYTES or len(datagram) > MAX_DATAGRAM_BYTES:
+    has_whole_entries = bool(body) and len(body) % _ENTRY_BYTES == 0
+    if len(tag) != _TAG_BYTES or not has_whole_entries or len(datagram) > MAX_DATAGRAM_BYTES:
         raise RemoteError("datagram", f"a datagram of {len(datagram)} bytes")
     if not compare_digest(tag, _tag(key, header + body)):
         raise RemoteError("datagram", "a datagram whose tag is wrong")
-    return _HEADER.unpack(header)[1], body, _split_body(body)
+    _, counter = _HEADER.unpack(header)
+    return counter, body, _split_body(body)
 
 
 @lru_cache(maxsize=16)

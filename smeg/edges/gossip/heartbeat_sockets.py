@@ -48,10 +48,12 @@ class Origin(Struct, frozen=True):
 
     def without_interface(self) -> Origin:
         """A copy with the interface index zeroed, so that routing chooses the interface for replies."""
-        info = [
-            (level, kind, _ANY_INTERFACE + data[4:] if level == socket.IPPROTO_IP else data[:16] + _ANY_INTERFACE)
-            for level, kind, data in self.packet_info
-        ]
+        info: list[tuple[int, int, bytes]] = []
+        for level, kind, data in self.packet_info:
+            if level == socket.IPPROTO_IP:  # `in_pktinfo` begins with the index.
+                info.append((level, kind, _ANY_INTERFACE + data[4:]))
+            else:  # `in6_pktinfo` has it after the address.
+                info.append((level, kind, data[:16] + _ANY_INTERFACE))
         return Origin(self.source, info)
 
 
@@ -82,6 +84,7 @@ class HeartbeatSockets:
         self._sending: socket.socket | None = None
         self._return_socket: socket.socket | None = None
         self._bound_to: tuple[str, int] | None = None
+        """The address and port of the last attempt to bind, even if it has failed."""
 
     @property
     def descriptor(self) -> int:
@@ -122,9 +125,11 @@ class HeartbeatSockets:
                 for _ in range(MAX_WAITING):
                     datagram, info, _, source = each.recvmsg(MAX_DATAGRAM_BYTES + 1, _ANCILLARY_BYTES)
                     # The kernel puts the timestamp first.
-                    seconds, microseconds = _TIMEVAL.unpack(info.pop(0)[2])
+                    _, _, timestamp = info.pop(0)
+                    seconds, microseconds = _TIMEVAL.unpack(timestamp)
+                    age = wall_time - seconds - microseconds / 1e6
                     origin = Origin(source, info) if each is self._listening else None
-                    yield datagram, origin, wall_time - seconds - microseconds / 1e6
+                    yield datagram, origin, age
 
     def send(self, datagram: bytes, endpoint: Endpoint) -> None:
         if self._sending is None:
@@ -160,8 +165,9 @@ class HeartbeatSockets:
 
 def _send_to(sender: socket.socket, datagram: bytes, endpoint: Endpoint) -> None:
     needs_mapping = sender.family is socket.AF_INET6 and ":" not in endpoint.host
+    host = f"::ffff:{endpoint.host}" if needs_mapping else endpoint.host
     with suppress(OSError):
-        sender.sendto(datagram, (f"::ffff:{endpoint.host}" if needs_mapping else endpoint.host, endpoint.port))
+        sender.sendto(datagram, (host, endpoint.port))
 
 
 def _open_dual_stack() -> socket.socket:
@@ -176,7 +182,9 @@ def _open_dual_stack() -> socket.socket:
 
 
 def _open_listening(address: str) -> socket.socket:
-    sock = _open_dual_stack() if not address or ":" in address else underlay_socket(socket.AF_INET, socket.SOCK_DGRAM)
+    """An unbound socket that can listen at `address`, which is empty for all addresses."""
+    is_ipv4 = bool(address) and ":" not in address
+    sock = underlay_socket(socket.AF_INET, socket.SOCK_DGRAM) if is_ipv4 else _open_dual_stack()
     sock.setblocking(False)
     set_receive_buffer(sock, RECEIVE_BUFFER)
     set_send_buffer(sock, SEND_BUFFER)

@@ -60,12 +60,14 @@ class Listener:
         """The problems that keep connections from being accepted, by code."""
         self._flood_problem: Problem | None = None
         self._full_problem: Problem | None = None
+
         self._limits = limits
         self.connections = Connections(limits, events)
         self.throttle = AcceptThrottle(limits)
         self.counts: Counter[str] = Counter()
         self.socket = make_server(context, limits)
         self.monitor = open_monitor(context, self.socket, "listener", _MONITORED_EVENTS)
+
         self._address = address
         self._endpoint = self._bind(address, port)
         self._previous_endpoint: str | None = None
@@ -81,7 +83,8 @@ class Listener:
             try:
                 self.socket.bind(f"tcp://{Endpoint(host, port)}")
             except zmq.ZMQError as error:
-                if host != hosts[-1] and error.errno in _NO_IPV6:
+                can_fall_back_to_ipv4 = host != hosts[-1] and error.errno in _NO_IPV6
+                if can_fall_back_to_ipv4:
                     continue
                 raise _bind_error(error, address, port) from error
             return self.socket.getsockopt_string(zmq.LAST_ENDPOINT).rstrip("\0")
@@ -95,6 +98,7 @@ class Listener:
         """
         if (address, port) == (self._address, self.port):
             return
+
         old_endpoint = self._endpoint
         still_bound = self._previous_endpoint
         only_port_changes = address == self._address and port != 0
@@ -104,13 +108,15 @@ class Listener:
         else:
             self._endpoint = self._bind(address, port)
             self._unbind_previous()
+
         if self._paused_until is not None:
             self._resume()  # The pause has already unbound the old endpoint.
         elif only_port_changes:
             self._previous_endpoint = old_endpoint
         else:
             self._unbind(old_endpoint)
-        self._address, self.port = address, _port_of(self._endpoint)
+        self._address = address
+        self.port = _port_of(self._endpoint)
 
     def _unbind(self, endpoint: str) -> None:
         self.connections.port_lost(_port_of(endpoint))  # libzmq would close them without an event.
@@ -122,6 +128,7 @@ class Listener:
         self._previous_endpoint = None
 
     def read_monitor(self, now: float) -> None:
+        """Handle a bounded number of the monitor's events. Their `value` is a descriptor, or the errno of a failure."""
         for event in monitor_events(self.monitor, self._limits.batch * 4):
             match event.kind:
                 case zmq.EVENT_LISTENING:
@@ -158,13 +165,19 @@ class Listener:
         return [*self._pause_problems.values(), *filter(None, (self._flood_problem, self._full_problem))]
 
     def act(self, schedule: Schedule, backlog_since: float | None = None) -> None:
-        """`backlog_since` is the time since which input has been waiting to be read, if any is."""
+        """Run the timers: sweep the connections, update the problems, and bind again after a pause.
+
+        `backlog_since` is the time since which input has been waiting to be read, if any is.
+        """
         self.throttle.act(schedule, has_input=backlog_since is not None)
         if self.connections.is_sweep_due(schedule):
             self.read_monitor(schedule.now)
-            self.connections.sweep(schedule.now, read_until=schedule.now if backlog_since is None else backlog_since)
+            read_until = schedule.now if backlog_since is None else backlog_since
+            self.connections.sweep(schedule.now, read_until=read_until)
+
         self._flood_problem = _hold(self._flood_problem, self.connections.flooded_at, self._describe_flood, schedule)
         self._full_problem = _hold(self._full_problem, self.connections.full_at, self._describe_full, schedule)
+
         if schedule.is_due(self._paused_until):
             try:
                 self.socket.bind(self._endpoint)
@@ -182,7 +195,8 @@ class Listener:
     def _describe_full(self) -> Problem:
         max_inbound = self._limits.max_inbound
         message = f"nodes are refused at port {self.port}, because the limit of {max_inbound} connections is reached"
-        remedy = "files" if max_inbound < Limits().max_inbound else DEFAULT_REMEDY
+        is_limited_by_open_files = max_inbound < Limits().max_inbound
+        remedy = "files" if is_limited_by_open_files else DEFAULT_REMEDY
         return CONNECTIONS_FULL.problem(message, remedy, limit=OPEN_FILES)
 
 
@@ -191,7 +205,9 @@ def _hold(held: Problem | None, cut_at: float, describe: Callable[[], Problem], 
     ends_at = cut_at + PROBLEM_HOLD_SECONDS
     if held is None and schedule.now < ends_at:
         held = describe()
-    return None if held is None or schedule.is_due(ends_at) else held
+    if held is None or schedule.is_due(ends_at):
+        return None
+    return held
 
 
 def _port_of(endpoint: str) -> int:

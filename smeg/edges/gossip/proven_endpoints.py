@@ -23,6 +23,8 @@ from smeg.public_addresses import is_public
 
 
 class UnderlayView(Struct, frozen=True):
+    """What this host knows about the *underlay*: the ordinary network, over which the tunnels run."""
+
     links: LocalNetworks
     is_routed: Callable[[Endpoint], bool]
     in_mesh: Callable[[str], bool]
@@ -49,6 +51,7 @@ def proven_endpoints(address: str, published: Iterable[Endpoint], network: Under
     source = parse_address(address)
     if source is None or not _is_other_host(source, network):
         return ProvenEndpoints((), conclusive=False, outside=False)
+
     endpoints = tuple(endpoint for endpoint in candidates if _is_proven_by(endpoint.host, source, network))
     unproven = [endpoint for endpoint in candidates if endpoint not in endpoints]
     if not endpoints:
@@ -56,6 +59,7 @@ def proven_endpoints(address: str, published: Iterable[Endpoint], network: Under
         at_source = tuple(dict.fromkeys(Endpoint(str(source), endpoint.port) for endpoint in candidates))
         conclusive = not any(_may_lead_to_member(endpoint, network) for endpoint in unproven)
         return ProvenEndpoints(at_source, conclusive, outside=True, unpublished=str(source))
+
     # A host rarely connects over both IP versions. Assume that its firewall treats both alike.
     same_family = (endpoint for endpoint in unproven if not _is_other_family(endpoint.host, source))
     conclusive = not any(_may_lead_to_member(endpoint, network) for endpoint in same_family)
@@ -82,7 +86,7 @@ def _may_lead_to_member(endpoint: Endpoint, network: UnderlayView) -> bool:
     or a routable public address. A private address would be behind the NAT."""
     try:
         return is_public(endpoint.host) and network.is_routed(endpoint)
-    except ValueError:
+    except ValueError:  # The host is a name.
         return True
 
 

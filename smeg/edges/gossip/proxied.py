@@ -1,7 +1,8 @@
 """Dials gossip connections through an HTTP proxy. CONNECT blocks, so each runs in a short-lived thread.
 
-A configured proxy carries all connections. One from the environment is only tested in the background, after a direct
-attempt has failed. If the test succeeds, the next attempt uses it. So a broken proxy delays no direct attempt.
+A configured proxy carries all connections. One from the environment is a *fallback*: it is only tested in the
+background, after a direct attempt has failed. If the test succeeds, the next attempt uses it. So a broken proxy delays
+no direct attempt.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ _MAX_TESTS = 16
 _MAX_RTT = 0.5
 """The duration of CONNECT stands in for the RTT beyond the proxy, up to this, because it may include a DNS lookup."""
 _REASONS = {0: Reason.PROXY_SILENT, 401: Reason.PROXY_LOGIN, 403: Reason.PROXY_FORBIDS, 407: Reason.PROXY_LOGIN}
+"""By the proxy's HTTP status, which is 0 if it has sent none."""
 
 
 class ProxyRoutes:
@@ -45,7 +47,10 @@ class ProxyRoutes:
         """Called from another thread after a successful test."""
 
     def carries(self, endpoint: Endpoint) -> bool:
-        return endpoint in self._working if self._proxy.is_fallback else self._proxy.serves(endpoint.host)
+        """Whether the next attempt to this endpoint goes through the proxy."""
+        if self._proxy.is_fallback:
+            return endpoint in self._working
+        return self._proxy.serves(endpoint.host)
 
     def may_rescue(self, endpoint: Endpoint) -> bool:
         """Test the fallback for an endpoint that has failed. Returns whether its failure is not final yet."""
@@ -70,10 +75,10 @@ class ProxyRoutes:
         self._testing.discard(endpoint)
 
     def ended(self, endpoint: Endpoint) -> None:
-        """The next attempt is direct again, if the proxy is a fallback."""
+        """Note that a proxied connection has ended. If the proxy is a fallback, the next attempt is direct again."""
         if endpoint in self._working:
             self._working.discard(endpoint)
-            self._failed_at[endpoint] = time.monotonic() - _RETEST_SECONDS
+            self._failed_at[endpoint] = time.monotonic() - _RETEST_SECONDS  # Backdated, so a new test is due at once.
 
     def open(self, endpoint: Endpoint) -> Future[socket.socket]:
         """The result is a non-blocking socket, or a `ProxyError`. Pass it to `discard` in the end."""
@@ -93,7 +98,13 @@ class ProxyRoutes:
 
 
 def discard(tunnel: Future[socket.socket]) -> None:
-    tunnel.add_done_callback(lambda _: None if tunnel.exception() else tunnel.result().close())
+    """Close the tunnel's socket as soon as there is one."""
+
+    def close(finished: Future[socket.socket]) -> None:
+        if finished.exception() is None:
+            finished.result().close()
+
+    tunnel.add_done_callback(close)
 
 
 class ProxyResolver(Resolver):
@@ -110,7 +121,8 @@ class ProxyResolver(Resolver):
     def routable_first(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         self.unresolved(endpoints)  # Starts the tests.
         carried = tuple(filter(self._routes.carries, endpoints))
-        return (*carried, *super().routable_first(tuple(each for each in endpoints if each not in carried), now))
+        direct = tuple(each for each in endpoints if each not in carried)
+        return (*carried, *super().routable_first(direct, now))
 
     def unresolved(self, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
         failed = super().unresolved(endpoints)
@@ -118,6 +130,8 @@ class ProxyResolver(Resolver):
 
 
 class ProxyConnector(TcpConnector):
+    """Connects through the proxy to host names and to the endpoints that it carries, and directly to all others."""
+
     accepts_names = True
 
     def __init__(self, routes: ProxyRoutes, own: Secret) -> None:
@@ -131,7 +145,8 @@ class ProxyConnector(TcpConnector):
 
 
 class _ProxiedLink(Link):
-    """Until CONNECT has finished, the descriptor is one end of a socket pair, whose other end is then closed."""
+    """A link through the proxy. Until CONNECT has finished, its descriptor is one end of a socket pair. Closing the
+    other end wakes the poller, and the real connection then takes over the descriptor's number."""
 
     is_proxied = True
 
@@ -159,7 +174,9 @@ class _ProxiedLink(Link):
         self._least_rtt = min(time.monotonic() - self._began, _MAX_RTT)
         self._poller.unregister(self._socket)
         with connection:
-            self._socket = socket.socket(fileno=os.dup2(connection.fileno(), self._socket.detach(), inheritable=False))
+            descriptor = self._socket.detach()
+            os.dup2(connection.fileno(), descriptor, inheritable=False)
+            self._socket = socket.socket(fileno=descriptor)
         self._poller.register(self._socket, select.EPOLLIN | select.EPOLLOUT)
         with suppress(OSError):  # The connection has ended, which the first read reports.
             self._set_options(self._limits)

@@ -78,7 +78,10 @@ class Target(Struct):
 
     @property
     def established(self) -> Attempt | None:
-        return self.attempt if self.attempt is not None and self.attempt.answered_at is not None else None
+        """The attempt, if the server has answered its hello."""
+        if self.attempt is None or self.attempt.answered_at is None:
+            return None
+        return self.attempt
 
     @property
     def next_endpoint(self) -> Endpoint:
@@ -87,7 +90,8 @@ class Target(Struct):
     def connect_timeout(self, limits: Limits) -> float:
         """The TCP connect timeout in seconds. It doubles once all endpoints have failed, as the link may be slow."""
         has_tried_all = self.failures >= len(self.endpoints)
-        return max(limits.connect_timeout * (2 if has_tried_all else 1), self.rtt.time_for(1))
+        factor = 2 if has_tried_all else 1
+        return max(limits.connect_timeout * factor, self.rtt.time_for(exchanges=1))
 
     def deadline(self, limits: Limits) -> float:
         """When the `Dialler` must next retry, time out or drop this target."""

@@ -42,6 +42,8 @@ _COMMAND_POLL_INTERVAL = 100
 
 
 class Transport(BaseTransport):
+    """The transport on real sockets. `BaseTransport` documents the methods."""
+
     def __init__(
         self,
         curve: Secret,
@@ -63,6 +65,7 @@ class Transport(BaseTransport):
         """The time of the last `receive` or `act`."""
         self._backlog_since: float | None = None
         """Since when every `receive` has left messages unread."""
+
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         try:
             self._listener = Listener(self._context, address, port, limits, events)
@@ -70,6 +73,7 @@ class Transport(BaseTransport):
         except BaseException:
             self._context.destroy(linger=0)
             raise
+
         dialler = Dialler(self._connector, limits, rng, events, self._connector.accepts_names)
         super().__init__(self._listener.port, dialler, events)
         self._server = Server(curve, self._listener, self._policy, self._dialler, limits, self._events)
@@ -131,19 +135,23 @@ class Transport(BaseTransport):
         server = self._server
         turns = self._limits.batch
         ready = self._poller.ready()
+
         if listener.monitor in ready:
             listener.read_monitor(now)
         if listener.socket in ready:
             messages += self._handle_inbound(server.read(now))
             listener.throttle.record_read(server.chunks_read, server.is_drained)
-            turns = turns if server.is_drained else server.chunks_read
+            if not server.is_drained:
+                turns = server.chunks_read
             self._poller.recheck(listener.monitor)
         if listener.connections.handshakes:
             messages += self._handle_inbound(server.advance_handshakes(now))
-            turns = min(turns, self._limits.handshakes_per_turn) if listener.connections.handshakes else turns
+            if listener.connections.handshakes:  # Some are still waiting.
+                turns = min(turns, self._limits.handshakes_per_turn)
             self._poller.recheck(listener.socket, listener.monitor)
         if self._connector.descriptor in ready or self._dialler.has_more:
             messages += self._read_outbound(now)
+
         has_more = self.pending()
         if not has_more:
             self._backlog_since = None
@@ -187,7 +195,8 @@ class Transport(BaseTransport):
 
     def _handle_inbound(self, received: Iterable[Received]) -> Iterator[Inbound]:
         for connection, curve, parts in received:
-            if self._listener.connections.record_message(connection, curve, self._policy.members):
+            is_first = self._listener.connections.record_message(connection, curve, self._policy.members)
+            if is_first:
                 self._handle_new_sender(curve, round_trip(connection.descriptor), connection.address, self._now)
             try:
                 frames = parse(parts)
@@ -203,7 +212,8 @@ class Transport(BaseTransport):
     def _read_outbound(self, now: float) -> Iterator[Inbound]:
         for curve, descriptor, parts in self._dialler.read(now):
             try:
-                if (message := self._handle_from_dialler(curve, descriptor, parse(parts), now)) is not None:
+                message = self._handle_from_dialler(curve, descriptor, parse(parts), now)
+                if message is not None:
                     yield message
             except RemoteError as error:
                 self._counts[f"dropped-{error.problem.code}"] += 1
@@ -213,7 +223,8 @@ class Transport(BaseTransport):
         if frames.channel == HELLO_ANSWER:
             self._dialler.mark_established(curve, now)
             link = self._dialler.link(curve)
-            if frames.payload and not (isinstance(link, Link) and link.is_proxied):  # That is the proxy's address.
+            reports_proxy_address = isinstance(link, Link) and link.is_proxied
+            if frames.payload and not reports_proxy_address:
                 self._events.append(AddressReported(curve, frames.payload))
             return None
         self._dialler.mark_used(curve, now)

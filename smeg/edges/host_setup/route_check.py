@@ -43,7 +43,7 @@ class RouteChanges:
     def take_changed(self, now: float) -> bool:
         """Drain the socket. Returns whether a route has changed that is ours or overlaps those of `set_networks`."""
         changes = self._watch.take_changes()
-        if changes is None:
+        if changes is None:  # The socket has overflowed, so any route may have changed.
             self._paused_until = now + FLOOD_PAUSE_SECONDS
             return True
         is_relevant = any(is_own_route(each) or self._overlaps(each) for each in changes)
@@ -62,6 +62,7 @@ class RouteCheck:
     def __init__(self) -> None:
         self.problems: list[Problem] = []
         self._recent_results: deque[list[Problem]] = deque([[]] * CONFIRMATIONS, maxlen=CONFIRMATIONS)
+        """It starts with clean results, so that the first finding needs its confirmations too."""
         self._has_unconfirmed_finding = False
         self._layout: Layout | None = None
         self._tunnels: TunnelPackets = {}
@@ -87,8 +88,11 @@ class RouteCheck:
             self._paused_until = schedule.now + CHECK_INTERVAL
             latest = self._check(layout, tunnels)
             self._recent_results.append(latest)
-            self.problems = [each for each in latest if all(each in result for result in self._recent_results)]
+            self.problems = [problem for problem in latest if self._is_confirmed(problem)]
             self._has_unconfirmed_finding = self.problems != latest
+
+    def _is_confirmed(self, problem: Problem) -> bool:
+        return all(problem in result for result in self._recent_results)
 
     def _check(self, layout: Layout, tunnels: TunnelPackets) -> list[Problem]:
         self._lookup_failed = False

@@ -69,9 +69,17 @@ class SysctlManager:
     @staticmethod
     def read(interfaces: Iterable[str]) -> dict[str, str]:
         """The present values for the host and these interfaces, if the kernel has them. A borrowed 2 reads as 1."""
-        names = (each.format(name) for name in ("all", "default", *interfaces) for each in _PER_INTERFACE)
-        found = {name: value for name in (*_FIXED_NAMES, *names) if (value := read_kernel_file(_NET / name))}
-        return found | {_IPV6_FORWARDING: _ON} if found.get(_IPV6_FORWARDING) == _BORROWED else found
+        names = list(_FIXED_NAMES)
+        for interface in ("all", "default", *interfaces):
+            names += [template.format(interface) for template in _PER_INTERFACE]
+
+        found: dict[str, str] = {}
+        for name in names:
+            if value := read_kernel_file(_NET / name):
+                found[name] = value
+        if found.get(_IPV6_FORWARDING) == _BORROWED:
+            found[_IPV6_FORWARDING] = _ON
+        return found
 
     def update_baseline(self, interfaces: Iterable[str]) -> Sysctls:
         """Note any changes by the host's owner, and return the values that the sysctls would have without smegmesh."""
@@ -101,12 +109,14 @@ class SysctlManager:
         self._forget(name for name in self._originals if name in permanent)
         if _IPV6_FORWARDING in wanted and _IPV6_FORWARDING not in permanent:
             wanted = {**wanted, _IPV6_FORWARDING: _BORROWED}
+
         for name, value in wanted.items():
             try:
                 if name not in permanent:
                     self._save_original(name, value)
-                self._write(name, value, is_repair=self._last_wanted.get(name) == value)
-                if (name, value) == (_IPV6_FORWARDING, _BORROWED):
+                was_wanted_before = self._last_wanted.get(name) == value
+                self._write(name, value, is_repair=was_wanted_before)
+                if name == _IPV6_FORWARDING and value == _BORROWED:
                     self._has_borrowed = True
                     self._save()
             except LocalError as error:
@@ -130,7 +140,7 @@ class SysctlManager:
                 self._save()
 
     def _write(self, name: str, value: str, is_repair: bool) -> None:
-        """Raises `LocalError`."""
+        """Set a sysctl, unless the kernel lacks it. `is_repair` is passed to the callback. Raises `LocalError`."""
         path = _NET / name
         present = read_kernel_file(path)
         if present in ("", value):
@@ -164,16 +174,24 @@ class _State(NamedTuple):
 
 
 class _Store:
+    """Keeps `_State` in two files: one in the state folder, and a copy in /run, which is read first."""
+
     def __init__(self, folder: Path) -> None:
         self._folder = folder
         tmpfs_folder = TMPFS_FOLDER if is_daemon_user(os.geteuid()) else "/run"
-        self._tmpfs_file = Path(tmpfs_folder, f"smegmesh-{blake2b(bytes(folder), digest_size=8).hexdigest()}-{FILE}")
-        copy, _ = load(self._tmpfs_file.parent, replace(SYSCTLS, name=self._tmpfs_file.name), _parse)
-        saved, damage = (copy, None) if copy is not None else load(folder, SYSCTLS, _parse)
+        folder_hash = blake2b(bytes(folder), digest_size=8).hexdigest()
+        self._tmpfs_file = Path(tmpfs_folder, f"smegmesh-{folder_hash}-{FILE}")
+
+        saved, _ = load(self._tmpfs_file.parent, replace(SYSCTLS, name=self._tmpfs_file.name), _parse)
+        damage = None
+        if saved is None:
+            saved, damage = load(folder, SYSCTLS, _parse)
         self.saved = saved or _State({})
+
         # Without a mesh interface, no earlier daemon's setup is in force, as after a boot. Then nothing was lost.
         self.damage = damage.problem if damage is not None and mesh_interfaces() else None
         self._needs_write = damage is not None and self.damage is None
+        """Whether a damaged file, whose loss was harmless, is still to be replaced."""
 
     def save(self, state: _State) -> None:
         """Write to the state folder and to /run. If both fail, raises the `LocalError` about the state folder."""

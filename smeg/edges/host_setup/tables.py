@@ -33,8 +33,10 @@ class Tables:
     def __init__(self) -> None:
         self.owned = OwnedTables()
         self._can_rewrite: bool | None = None
+        """None until the kernel has given a definite answer."""
         self._tables: dict[str, NftablesTable] = {}
         self._loaded: dict[str, Filter] = {}
+        """What this daemon has loaded last, by the name of the table."""
         self._maybe_in_use = mesh_interfaces()
         """The interfaces that may have carried connections before this daemon has loaded a table for them."""
         self._replaced_by: dict[str, str] = {}
@@ -50,12 +52,16 @@ class Tables:
         """Whether the kernel allows stateless address rewriting. Other `nft` errors surface when a table is loaded."""
         if self._can_rewrite is None:
             result = run(["nft", "--check", _REWRITE_TEST], timeout=TIMEOUT_SECONDS)
-            if result.worked or "Operation not" in result.error:
+            is_refused = "Operation not" in result.error  # "... permitted" or "... supported".
+            if result.worked or is_refused:
                 self._can_rewrite = result.worked
         return bool(self._can_rewrite)
 
     def ensure_main_table(self, wanted: Filter | None, interfaces: Collection[str]) -> str:
-        removals = _legacy_removals(set(interfaces) - self._migrated, include_host_tables=not self._is_host_migrated)
+        """Load the main table, or remove it if `wanted` is None. The same transaction removes the legacy tables of the
+        host and of these mesh interfaces, once."""
+        unmigrated = set(interfaces) - self._migrated
+        removals = _legacy_removals(unmigrated, include_host_tables=not self._is_host_migrated)
         error = self._remove(TABLE, removals) if wanted is None else self._load(TABLE, wanted, removals)
         if not error:
             self._migrated.update(interfaces)
@@ -67,7 +73,9 @@ class Tables:
         if wanted is None:
             return self._ensure_interim_rules(interface, former_interface)
         self._replaced_by.pop(table_name(interface), None)  # It is in use again, so the next rotation must remove it.
-        return self._load_rules(wanted, interface, former_interface) or self._remove_former(interface, former_interface)
+        if error := self._load_rules(wanted, interface, former_interface):
+            return error
+        return self._remove_former(interface, former_interface)
 
     def _remove_former(self, interface: str, former_interface: str) -> str:
         name = table_name(interface)
@@ -98,7 +106,10 @@ class Tables:
         # TCP connections may predate the table. `pausing_filter` drops their packets until conntrack is running.
         self._loaded.pop(name, None)
         table = self._table(name)
-        error = table.ensure(table_body(pausing_filter([interface, former_interface]))) or self._load(name, wanted)
+        pause = pausing_filter([interface, former_interface])
+        error = table.ensure(table_body(pause))
+        if not error:
+            error = self._load(name, wanted)
         if error:
             self._maybe_in_use.add(interface)
             table.ensure(_ABSENT)  # Stop dropping packets. If this fails too, the first error is the one to report.
@@ -107,7 +118,11 @@ class Tables:
     def _is_in_kernel(self, name: str) -> bool:
         """Whether the kernel has the table or its owned copy. Cached knowledge is used first."""
         table = self._table(name)
-        return name in self.owned or (name in self._loaded and table.is_intact()) or table.exists()
+        if name in self.owned:
+            return True
+        if name in self._loaded and table.is_intact():
+            return True
+        return table.exists()
 
     def remove_rules(self, interface: str) -> str:
         name = table_name(interface)
@@ -143,7 +158,9 @@ def fallback_filtering(interface: str) -> FallbackPolicy:
     try:
         if has_chain(table_name(interface), TARGETS_CHAIN):  # A deny-all table lacks this chain.
             return FallbackPolicy.EARLIER_RULES
-        return FallbackPolicy.CLOSED if has_chain(table_name(interface), FORWARD_CHAIN) else FallbackPolicy.OPEN
+        if has_chain(table_name(interface), FORWARD_CHAIN):
+            return FallbackPolicy.CLOSED
+        return FallbackPolicy.OPEN
     except OSError:
         return FallbackPolicy.UNKNOWN
 
@@ -162,15 +179,20 @@ def remove_exit_chains() -> str:
     with translate_errors("read the nftables tables", "the kernel"):
         chains = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if has_chain(TABLE, name)]
         has_legacy_table = has_chain(_LEGACY_EXIT_TABLE, _LEGACY_KILL_SWITCH_CHAIN)
-    commands = [f"{verb} {each}\n" for verb in ("flush", "delete") for each in chains]
+
+    commands = [f"flush {chain}\n" for chain in chains]
+    commands += [f"delete {chain}\n" for chain in chains]
     if has_legacy_table:
         commands.append(removal_script("inet", _LEGACY_EXIT_TABLE))
-    return run(["nft", "-f", "-"], "".join(commands)).error if commands else ""
+    if not commands:
+        return ""
+    return run(["nft", "-f", "-"], "".join(commands)).error
 
 
 def _legacy_removals(interfaces: Iterable[str], include_host_tables: bool) -> str:
     """An `nft` script that removes the tables of releases 0.1 to 1.2, unless a mesh now has a table of that name."""
     tables = [(family, table_name(interface)) for interface in sorted(interfaces) for family in ("ip", "ip6")]
     if include_host_tables:
-        tables += [("inet", name) for name in sorted({_LEGACY_EXIT_TABLE, _LEGACY_EXIT_NODE_TABLE} - mesh_interfaces())]
+        host_tables = {_LEGACY_EXIT_TABLE, _LEGACY_EXIT_NODE_TABLE} - mesh_interfaces()
+        tables += [("inet", name) for name in sorted(host_tables)]
     return "".join(removal_script(*table) for table in tables)

@@ -38,7 +38,9 @@ def read_route_coverage(networks: Iterable[IPv6Network]) -> dict[IPv6Network, tu
     IPv4 networks are given as IPv4-mapped prefixes."""
     wanted = frozenset(networks)
     routes = routes_to([unmapped(network) for network in wanted])
-    return route_coverage(routes, wanted, {name: has_carrier(name) for name in {route.interface for route in routes}})
+    interfaces = {route.interface for route in routes}
+    carriers = {name: has_carrier(name) for name in interfaces}
+    return route_coverage(routes, wanted, carriers)
 
 
 def default_routes(family: int) -> list[ListedRoute]:
@@ -93,7 +95,7 @@ def route_coverage(
     found: dict[IPv6Network, tuple[Coverage, Coverage]] = {}
     for route in filter(_is_underlay_route, routes):
         prefix = mapped(route.prefix) if isinstance(route.prefix, IPv4Network) else route.prefix
-        if any(map(prefix.subnet_of, _LINK_LOCAL_AND_MULTICAST)):
+        if any(prefix.subnet_of(ignored) for ignored in _LINK_LOCAL_AND_MULTICAST):
             continue
         for network in networks:
             coverage = _coverage(network, prefix, is_own_address=route.kind == "local")
@@ -105,6 +107,7 @@ def route_coverage(
 
 
 def _coverage(network: IPv6Network, route_prefix: IPv6Network, is_own_address: bool) -> Coverage:
+    """How well one route covers `network`. IPv4 is mapped into IPv6 here, so `::/0` only seems to contain it."""
     is_other_family = route_prefix == _IPV6_DEFAULT and network.subnet_of(ALL_IPV4)
     if is_other_family or not network.overlaps(route_prefix):
         return Coverage.NONE

@@ -58,6 +58,7 @@ class OverlapFilter:
             family: [(int(each[0]), int(each[-1])) for each in collapsed(networks, version)]
             for version, family in FAMILIES.items()
         }
+        """For each address family, the first and last address of each network, sorted and without overlaps."""
 
     def __call__(self, message: memoryview) -> bool:
         family, length, *_ = RTMSG.unpack_from(message, HEADER_BYTES)
@@ -65,9 +66,15 @@ class OverlapFilter:
         if not ranges:
             return False
         first_address = next((int.from_bytes(value) for kind, value in _attributes(message) if kind == RTA_DST), 0)
-        last_address = first_address + (1 << ((32 if family == socket.AF_INET else 128) - length)) - 1
+        address_bits = 32 if family == socket.AF_INET else 128
+        last_address = first_address + (1 << (address_bits - length)) - 1
+
+        # Of the ranges that begin no later than the route ends, the last one reaches furthest.
         position = bisect_right(ranges, last_address, key=lambda each: each[0])
-        return position > 0 and ranges[position - 1][1] >= first_address
+        if position == 0:
+            return False
+        _, range_end = ranges[position - 1]
+        return range_end >= first_address
 
 
 def is_own_route(message: memoryview) -> bool:
@@ -114,7 +121,8 @@ def _next_hops(fields: Attributes) -> Iterator[_Hop]:
     if remaining := fields.get(RTA_MULTIPATH):
         while remaining:
             length, index = _RTNEXTHOP.unpack_from(remaining)
-            yield index, address_in(dict(attributes(remaining[_RTNEXTHOP.size : length])), RTA_GATEWAY)
+            hop_fields = dict(attributes(remaining[_RTNEXTHOP.size : length]))
+            yield index, address_in(hop_fields, RTA_GATEWAY)
             remaining = remaining[max(length, _RTNEXTHOP.size) :]
     elif RTA_NH_ID in fields and RTA_OIF not in fields:
         # With `nexthop_compat_mode=0`, a route has only the id of its nexthop object.

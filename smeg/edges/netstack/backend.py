@@ -1,4 +1,8 @@
-"""Implements the WireGuard backend `netstack`. The helper has the peers; routes exist only in the base class."""
+"""Implements the WireGuard backend `netstack`, which needs no network interface in the kernel.
+
+The *helper* is a child process that runs WireGuard and a TCP/IP stack. It has the peers. Routes exist only in the
+memory of the base class. `STACKS` is this process's registry of helpers, by the name of the interface.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import IPv6Network
 
-from smeg.edges.netstack.helper import Helper
+from smeg.edges.netstack.helper import Addressing, Helper
 from smeg.edges.netstack.stacks import STACKS
 from smeg.edges.wireguard import uapi
 from smeg.edges.wireguard.dry_run import DryRunBackend
@@ -24,7 +28,7 @@ class NetstackBackend(DryRunBackend):
     notes: tuple[Problem, ...] = ()
 
     def __init__(self, spec: InterfaceSpec) -> None:
-        """Also opens it. Raises `LocalError`."""
+        """Start the helper, and open the interface. Raises `LocalError`."""
         super().__init__()
         self._reader = uapi.DeviceReader()
         self._path_mtus: list[tuple[IPv6Network, int]] = []
@@ -40,11 +44,11 @@ class NetstackBackend(DryRunBackend):
 
     def _set_port(self, port: int) -> None:
         name = self._helper.interface
-        number = uapi.parse_status(self._helper.request(uapi.render_port(port)))
-        if number:
-            raise (
-                port_in_use(name, port) if number == errno.EADDRINUSE else error_for_errno(number, "set the port", name)
-            )
+        error_number = uapi.parse_status(self._helper.request(uapi.render_port(port)))
+        if error_number == errno.EADDRINUSE:
+            raise port_in_use(name, port)
+        if error_number:
+            raise error_for_errno(error_number, "set the port", name)
         self._helper.port = self._device().listen_port
 
     def _device(self) -> uapi.UapiDevice:
@@ -55,35 +59,41 @@ class NetstackBackend(DryRunBackend):
         return replace(super().read(), listen_port=device.listen_port, peers=device.peers)
 
     def read_link(self) -> InterfaceState:
-        self._helper.set("answer", b"set=1\n\n")
+        self._helper.set("answer", b"set=1\n\n")  # An empty request, which fails if the helper is gone.
         return super().read()
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
         return self._device().handshakes
 
     def apply(self, operations: tuple[Operation, ...]) -> None:
-        if of_link := tuple(each for each in operations if not isinstance(each, SetPeer | RemovePeer)):
-            super().apply(of_link)
+        link_changes = tuple(each for each in operations if not isinstance(each, SetPeer | RemovePeer))
+        if link_changes:
+            super().apply(link_changes)
             self._apply_link()
-        if of_peers := [each for each in operations if isinstance(each, SetPeer | RemovePeer)]:
-            self._helper.set("set peers", uapi.render_peers(of_peers))
+
+        peer_changes = [each for each in operations if isinstance(each, SetPeer | RemovePeer)]
+        if peer_changes:
+            self._helper.set("set peers", uapi.render_peers(peer_changes))
 
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
         self._path_mtus = [(prefix, mtu) for (_, prefix), mtu in sizes.items()]
         self._apply_link()
 
     def _apply_link(self) -> None:
+        """Pass the port, the MTU and the IPv6 addresses from the base class on to the helper."""
         link = super().read()
         if link.listen_port not in (0, self._helper.port):
             self._set_port(link.listen_port)
         self._helper.mtu = link.mtu
-        self._helper.set_addressing(6, ([each.ip for each in link.addresses], [*self._path_mtus]))
+        addressing: Addressing = ([each.ip for each in link.addresses], [*self._path_mtus])
+        self._helper.set_addressing(version=6, addressing=addressing)
 
     @property
     def descriptors(self) -> tuple[int, ...]:
         return (self._helper.exited,)
 
     def has_changed(self) -> bool:
+        """Whether the helper has exited since the last call."""
         with suppress(BlockingIOError):
             return bool(os.eventfd_read(self._helper.exited))
         return False

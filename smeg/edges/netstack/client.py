@@ -30,20 +30,32 @@ def connect_in_mesh(
         daemon.connect(path)
         header = "" if is_probe else f"{WANTS_TCP}\r\n"
         daemon.sendall(f"{method} {to} HTTP/1.1\r\n{header}\r\n".encode(errors="replace"))
-        start, passed, _, _ = socket.recv_fds(daemon, 1, 1)  # A daemon of 1.7.0 passes no socket.
+        # The daemon passes the connection as a socket. One of 1.7.0 passes none, and answers on this one.
+        first_byte, passed, _, _ = socket.recv_fds(daemon, bufsize=1, maxfds=1)
         connection = socket.socket(fileno=passed[0] if passed else daemon.detach())
+
     with closed_on_error(connection):
         connection.settimeout(seconds)
-        head = read_head(partial(read_exactly, connection), b"" if passed else start)
-        _, status, reason = head.decode().splitlines()[0].split(" ", 2)
+        already_read = b"" if passed else first_byte
+        head = read_head(partial(read_exactly, connection), already_read)
+        status_line = head.decode().splitlines()[0]
+        _, status, reason = status_line.split(" ", 2)
         if status != "200":
-            other = errno.ETIMEDOUT if status == "504" else errno.EHOSTUNREACH
-            raise OSError(errno.ECONNREFUSED if reason == REFUSED else other, reason)
+            raise OSError(_error_number(status, reason), reason)
     return connection
+
+
+def _error_number(status: str, reason: str) -> int:
+    if reason == REFUSED:
+        return errno.ECONNREFUSED
+    if status == "504":  # Gateway Timeout.
+        return errno.ETIMEDOUT
+    return errno.EHOSTUNREACH
 
 
 def ping_in_mesh(path: str, address: str, seconds: float, is_self_test: bool) -> float:
     """The RTT in seconds, including the way through the daemon. Raises `OSError`."""
     began = time.monotonic()
-    connect_in_mesh(path, Endpoint(address, 1), seconds, PING_TEST if is_self_test else PING, is_probe=True).close()
+    method = PING_TEST if is_self_test else PING
+    connect_in_mesh(path, Endpoint(address, 1), seconds, method, is_probe=True).close()
     return time.monotonic() - began

@@ -36,11 +36,16 @@ class NatPmp:
 
     def open(self, port: InternalPort, external: int, seconds: int) -> Lease | None:
         """Create or renew a mapping. Returns None without a valid response. Raises `RemoteError` on a refusal."""
-        if (response := self._request(_ADDRESS_OPCODE, bytes((_VERSION, _ADDRESS_OPCODE)), _ADDRESS_RESPONSE)) is None:
+        address_request = bytes((_VERSION, _ADDRESS_OPCODE))
+        response = self._request(_ADDRESS_OPCODE, address_request, _ADDRESS_RESPONSE)
+        if response is None:
             return None
-        if (mapping := self._map(port, external, seconds)) is None:
+        (address,) = response
+
+        mapping = self._map(port, external, seconds)
+        if mapping is None:
             return None
-        (address,), (mapped_port, lifetime) = response, mapping
+        mapped_port, lifetime = mapping
         return Lease(Endpoint(str(IPv4Address(address)), mapped_port), lifetime)
 
     def close(self, port: InternalPort, external: int) -> bool:
@@ -59,7 +64,10 @@ class NatPmp:
         opcode = _OPCODES[protocol]
         request = _MAPPING_REQUEST.pack(_VERSION, opcode, internal, external, seconds)
         response = self._request(opcode, request, _MAPPING_RESPONSE)
-        return (response[1], response[2]) if response is not None and response[0] == internal else None
+        if response is None:
+            return None
+        answered_internal, mapped_port, lifetime = response
+        return (mapped_port, lifetime) if answered_internal == internal else None
 
     def _request(self, opcode: int, request: bytes, layout: struct.Struct) -> tuple[Any, ...] | None:
         """The response's fields after the header; None without a valid one. Raises `RemoteError` on a refusal."""

@@ -59,6 +59,8 @@ _MAX_ERROR_CHARACTERS = 100
 
 
 class Upnp:
+    """The client for one router, given by its IPv4 address. Its methods block."""
+
     def __init__(self, router: str) -> None:
         self._router = router
         self._service: Service | None = None
@@ -95,6 +97,7 @@ class Upnp:
         return True
 
     def take_lost_flag(self) -> bool:
+        """Whether the router has dropped one of this client's mappings since the last call."""
         lost, self._lost_mappings = self._lost_mappings, False
         return lost
 
@@ -102,12 +105,16 @@ class Upnp:
         """Find and cache the service that has an external address. Returns it with that address, or None.
         A disconnected service may report 0.0.0.0, so that address is the last choice."""
         cached = [self._service] if self._service is not None else []
-        self._service = found = None
-        for service in chain(cached, islice(find_services(self._router, self._deadline), _MAX_SERVICES_TRIED)):
+        self._service = None
+        found = None
+        # This is lazy: no discovery starts if the cached service is still connected.
+        discovered = islice(find_services(self._router, self._deadline), _MAX_SERVICES_TRIED)
+        for service in chain(cached, discovered):
             with suppress(OSError, ServiceError, ValueError):
                 response = service.call("GetExternalIPAddress", self._deadline)
                 address = IPv4Address(response.get("NewExternalIPAddress", ""))
-                self._service, found = service, (service, str(address))
+                self._service = service
+                found = (service, str(address))
                 if not address.is_unspecified:
                     break
         return found
@@ -119,7 +126,9 @@ class Upnp:
         problem = "other hosts have them"
         alternatives = range(internal, min(internal + MAX_PORTS_TRIED, 65536))
         for external in dict.fromkeys((wanted, *alternatives)):
-            if self._check_mapping(service, protocol, external) not in (None, own_target):
+            target = self._check_mapping(service, protocol, external)
+            is_taken = target is not None and target != own_target
+            if is_taken:
                 continue
             try:
                 return external, self._add_mapping(service, port, external, seconds)
@@ -157,9 +166,11 @@ class Upnp:
             service.call("AddPortMapping", self._deadline, **mapping, NewLeaseDuration=0)
             seconds = 0
         self._mapped.add((protocol, external))
+
         with suppress(ServiceError, ValueError):
             entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_mapping_key(protocol, external))
-            if 0 <= (granted := int(entry.get("NewLeaseDuration", seconds))) <= _MAX_LEASE:
+            granted = int(entry.get("NewLeaseDuration", seconds))
+            if 0 <= granted <= _MAX_LEASE:
                 return granted
         return seconds
 
@@ -212,6 +223,7 @@ def find_services(router: str, deadline: float) -> Iterator[Service]:
 
 
 def _discover_locations(router: str) -> list[str]:
+    """Search by SSDP. Returns the URLs of the router's description, or none if it does not respond."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
         udp.bind((own_address(router), 0))
         for _ in range(SEARCHES):
@@ -240,7 +252,8 @@ def _request(
             raise ConnectionError(f"{url} is not on the router")
         request_deadline = min(deadline, time.monotonic() + HTTP_TIMEOUT)
         with closing(ConnectionWithDeadline(router, parts.port or 80, request_deadline)) as connection:
-            connection.request(method, parts._replace(scheme="", netloc="").geturl() or "/", body, headers)
+            path = parts._replace(scheme="", netloc="").geturl() or "/"
+            connection.request(method, path, body, headers)
             with connection.getresponse() as response:
                 data = response.read(_MAX_RESPONSE_BYTES)
         # The encoding that the XML declares is ignored, because routers name encodings that do not exist.
@@ -254,4 +267,5 @@ def _request(
 
 
 def _local_name(element: ElementTree.Element) -> str:
+    """The tag without its `{namespace}`."""
     return element.tag.rpartition("}")[2]

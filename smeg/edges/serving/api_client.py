@@ -56,7 +56,8 @@ class ApiClient:
             raise LocalError("api-not-running", f"smeg-api does not listen on {_LOOPBACK}:{self.port}", _START_HINT)
         try:
             with open(os.open(self.token_file, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as file:
-                owner, token = os.fstat(file.fileno()).st_uid, file.read(1024)
+                owner = os.fstat(file.fileno()).st_uid
+                token = file.read(1024)
         except OSError as error:
             hint = "run this as root" if isinstance(error, PermissionError) else _START_HINT
             message = f"cannot read {self.token_file}: {error.strerror}"
@@ -71,4 +72,7 @@ def _listening_uid(port: int) -> int | None:
     """The owner of the socket that listens on 127.0.0.1:`port` (the kernel's Documentation, proc_net_tcp)."""
     local = f"{int.from_bytes(_LOOPBACK.packed, sys.byteorder):08X}:{port:04X}"
     rows = (line.split() for line in read_kernel_file("/proc/net/tcp").splitlines()[1:])
-    return next((int(row[7]) for row in rows if row[1] == local and row[3] == _TCP_LISTEN), None)
+    for _slot, address, _remote, state, _queues, _timer, _retransmits, uid, *_ in rows:
+        if address == local and state == _TCP_LISTEN:
+            return int(uid)
+    return None

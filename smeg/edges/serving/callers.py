@@ -38,18 +38,22 @@ class Caller(Struct, frozen=True):
     def is_authorised(self, group: int | None, user: int | None = None, if_unknown: bool = False) -> bool:
         """Whether the caller is root, is `user` (default: this process's user), or is in `group`. Returns `if_unknown`
         if that depends on supplementary groups that could not be read."""
-        if self.user in (0, os.geteuid() if user is None else user) or self.primary_group == group:
+        allowed_user = os.geteuid() if user is None else user
+        if self.user in (0, allowed_user) or self.primary_group == group:
             return True
         if group is None:
             return False
-        return if_unknown if self.other_groups is None else group in self.other_groups
+        if self.other_groups is None:
+            return if_unknown
+        return group in self.other_groups
 
 
 def caller_of_message(frame: zmq.Frame) -> Caller | None:
     """The sender of an `ipc://` message, without supplementary groups if it has disconnected since. None if libzmq has
     no credentials, as for a ZMTP 1 or 2 client."""
     try:
-        recorded, descriptor = _PEER_ADDRESS.fullmatch(str(frame.get("Peer-Address"))), int(frame.get(zmq.SRCFD))
+        recorded = _PEER_ADDRESS.fullmatch(str(frame.get("Peer-Address")))
+        descriptor = int(frame.get(zmq.SRCFD))
     except zmq.ZMQError:
         return None
     if recorded is None:
@@ -93,7 +97,12 @@ def _other_groups(connection: socket.socket) -> frozenset[int] | None:
     """Python's `getsockopt` has room for only 256 groups. The first call here gets the size that is needed."""
     option = (connection.fileno(), socket.SOL_SOCKET, _SO_PEERGROUPS)
     size = ctypes.c_uint(0)
-    if _libc.getsockopt(*option, None, ctypes.byref(size)) == 0 or ctypes.get_errno() != errno.ERANGE:
+    fits_in_no_bytes = _libc.getsockopt(*option, None, ctypes.byref(size)) == 0
+    if fits_in_no_bytes or ctypes.get_errno() != errno.ERANGE:
         return frozenset()
-    groups = (ctypes.c_uint * (size.value // ctypes.sizeof(ctypes.c_uint)))()
-    return frozenset(groups) if _libc.getsockopt(*option, groups, ctypes.byref(size)) == 0 else None
+
+    count = size.value // ctypes.sizeof(ctypes.c_uint)
+    groups = (ctypes.c_uint * count)()
+    if _libc.getsockopt(*option, groups, ctypes.byref(size)) != 0:
+        return None
+    return frozenset(groups)

@@ -28,9 +28,14 @@ def fetch_token(code: Code, proxy: HttpProxy | None = None) -> tuple[str, Endpoi
         # If both machines are behind the same NAT, its public address may not work (no hairpinning).
         for endpoint in code.dial_endpoints:
             with suppress(OSError):
-                return _fetch_from(code, endpoint, connect(endpoint, _FIRST_ROUND_TIMEOUT)), endpoint
-    likeliest = code.lan if code.lan is not None and read_local_networks().is_on_link(code.lan.host) else code.endpoint
-    return _fetch_from(code, likeliest, _connect_or_explain(likeliest, proxy)), likeliest
+                connection = connect(endpoint, _FIRST_ROUND_TIMEOUT)
+                return _fetch_from(code, endpoint, connection), endpoint
+
+    likeliest = code.endpoint
+    if code.lan is not None and read_local_networks().is_on_link(code.lan.host):
+        likeliest = code.lan
+    connection = _connect_or_explain(likeliest, proxy)
+    return _fetch_from(code, likeliest, connection), likeliest
 
 
 def _connect_or_explain(endpoint: Endpoint, proxy: HttpProxy | None) -> socket.socket:
@@ -92,12 +97,14 @@ def _exchange(connection: socket.socket, joiner: Joiner, host: str) -> str:
         if read(1) == STATUS_UNKNOWN_CODE:
             message = f"{host} does not know this code: it may be used, expired or mistyped"
             raise LocalError("code-over", message, _NEW_CODE_HINT)
+
         connection.sendall(joiner.prove(read(MESSAGE_BYTES)))
         if read(1) != STATUS_OK:
             (attempts_left,) = read(1)
             retry_hint = f"type it again: {attempts_left} more attempts"
             hint = retry_hint if attempts_left else f"the code no longer works; {_NEW_CODE_HINT}"
             raise LocalError("code-wrong", "these are not the words of the code", hint)
+
         (length,) = TOKEN_LENGTH_PREFIX.unpack(read(TOKEN_LENGTH_PREFIX.size))
         token = joiner.decrypt(read(length))
         connection.sendall(joiner.receipt())

@@ -79,7 +79,9 @@ class SilentConnections:
 def _source_prefix(peer: tuple[str, int] | None) -> bytes:
     """Identifies a remote host: its IPv4 address or IPv6 /64."""
     address = parse_address(peer[0]) if peer is not None else None
-    return address.packed[:8] if address is not None else b""
+    if address is None:
+        return b""
+    return address.packed[:8]  # 64 bits, which include all of an IPv4 address.
 
 
 class RouterPort:
@@ -205,21 +207,25 @@ class CodeServer:
         await _close(writer)
 
     async def _exchange(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """The inviter's side of the exchange. The code is used up only when the client confirms the token's receipt."""
         self._silent_connections.add(writer)
         try:
             opening = await reader.readexactly(OPENING_BYTES)
         finally:
             self._silent_connections.remove(writer)
+
         number, message = read_opening(opening)
         code = self._codes.attempt(number, time.monotonic())
         if code is None:
             writer.write(STATUS_UNKNOWN_CODE)
             return
+
         inviter = Inviter(number, code.words, message)
         writer.write(STATUS_OK + inviter.answer)
         if not inviter.check_proof(await reader.readexactly(PROOF_BYTES)):
             writer.write(STATUS_WRONG_WORDS + bytes([code.attempts_left]))
             return
+
         ciphertext = inviter.encrypt(code.token)
         writer.write(STATUS_OK + TOKEN_LENGTH_PREFIX.pack(len(ciphertext)) + ciphertext)
         if inviter.check_receipt(await reader.readexactly(PROOF_BYTES)):

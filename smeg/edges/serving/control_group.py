@@ -110,14 +110,14 @@ def let_group_connect(control: Path, group: int) -> None:
 
 def _add_acl_entry(path: Path, group: int, permissions: int) -> bool:
     try:
-        entries = [
-            entry
-            for entry in _read_acl(path)
-            if entry.tag != _Tag.MASK and (entry.tag, entry.id) != (_Tag.NAMED_GROUP, group)
-        ]
+        entries: list[_Entry] = []
+        for entry in _read_acl(path):
+            is_for_group = entry.tag == _Tag.NAMED_GROUP and entry.id == group
+            if entry.tag != _Tag.MASK and not is_for_group:
+                entries.append(entry)
         entries.append(_Entry(_Tag.NAMED_GROUP, permissions, group))
         # The mode's group bits are the old mask. Recomputing it would undo a chmod(2) that limits inherited entries.
-        mask = (path.stat().st_mode >> 3 & 7) | permissions
+        mask = _group_bits(path.stat().st_mode) | permissions
         _write_acl(path, [*entries, _Entry(_Tag.MASK, mask)])
     except OSError:
         return False
@@ -136,7 +136,9 @@ def group_of(path: Path) -> int | None:
     except OSError:
         return None
     # Only root's socket counts. Another user's may grant access by an ACL, to a group other than the owning one.
-    return status.st_gid if status.st_uid == 0 and stat.S_IMODE(status.st_mode) == SOCKET_MODE else None
+    if status.st_uid == 0 and stat.S_IMODE(status.st_mode) == SOCKET_MODE:
+        return status.st_gid
+    return None
 
 
 def lacks_default_group(control: Path, name: str) -> bool:
@@ -174,14 +176,22 @@ def _set_group(path: Path, group: int, mode: int) -> None:
 
 def _acl_for_group(group: int, mode: int) -> list[_Entry]:
     """An ACL that grants the group bits of `mode` to `group` instead of the owning group."""
-    permissions = mode >> 3 & 7
+    permissions = _group_bits(mode)
     return [
-        _Entry(_Tag.OWNER, mode >> 6),
+        _Entry(_Tag.OWNER, _owner_bits(mode)),
         _Entry(_Tag.GROUP, 0),
         _Entry(_Tag.NAMED_GROUP, permissions, group),
         _Entry(_Tag.MASK, permissions),
         _Entry(_Tag.OTHERS, 0),
     ]
+
+
+def _owner_bits(mode: int) -> int:
+    return (mode & stat.S_IRWXU) >> 6
+
+
+def _group_bits(mode: int) -> int:
+    return (mode & stat.S_IRWXG) >> 3
 
 
 def _read_acl(path: Path) -> list[_Entry]:
@@ -190,7 +200,11 @@ def _read_acl(path: Path) -> list[_Entry]:
         packed = os.getxattr(path, _ACL_XATTR)
     except OSError:
         mode = path.stat().st_mode
-        return [_Entry(_Tag.OWNER, mode >> 6 & 7), _Entry(_Tag.GROUP, mode >> 3 & 7), _Entry(_Tag.OTHERS, mode & 7)]
+        return [
+            _Entry(_Tag.OWNER, _owner_bits(mode)),
+            _Entry(_Tag.GROUP, _group_bits(mode)),
+            _Entry(_Tag.OTHERS, mode & stat.S_IRWXO),
+        ]
     return [_Entry(*fields) for fields in _ENTRY.iter_unpack(packed[len(_HEADER) :])]
 
 

@@ -36,7 +36,7 @@ class MetricsServer(TcpServer):
 
     def serve(self, now: float) -> bool:
         """Read and write as much as is possible now. Returns whether a client waits for the page."""
-        self._poll(self._handle_request, lambda source: True, now)
+        self._poll(self._handle_request, is_allowed=lambda source: True, now=now)
         return any(connection.pending_responses for connection in self.connections)
 
     def answer(self, page: str | None) -> None:
@@ -59,11 +59,17 @@ class MetricsServer(TcpServer):
             return
         elif len(parts) != 3 or not parts[2].startswith("HTTP/1."):
             _respond(connection, HTTPStatus.BAD_REQUEST, "this is not an HTTP/1.1 request\n")
-        elif parts[0] not in ("GET", "HEAD"):
+        else:
+            method, target, _ = parts
+            self._route(connection, method, target, headers)
+
+    def _route(self, connection: Connection, method: str, target: str, headers: list[str]) -> None:
+        path, _, _ = target.partition("?")
+        if method not in ("GET", "HEAD"):
             _respond(connection, HTTPStatus.METHOD_NOT_ALLOWED, "only GET\n")
         elif self._is_on_loopback and not _has_loopback_host(headers):
             _respond(connection, HTTPStatus.FORBIDDEN, "use the name localhost, or the address itself\n")
-        elif parts[1].partition("?")[0] != "/metrics":
+        elif path != "/metrics":
             _respond(connection, HTTPStatus.NOT_FOUND, "there is only /metrics\n")
         else:
             connection.pending_responses = 1
@@ -76,13 +82,18 @@ def _respond(connection: Connection, status: HTTPStatus, text: str) -> None:
     head = f"{status_line}Content-Type: {content_type}\r\nContent-Length: {len(content)}\r\n"
     extra = "Allow: GET, HEAD\r\n" if status is HTTPStatus.METHOD_NOT_ALLOWED else ""
     connection.unsent += f"{head}{extra}Connection: close\r\n\r\n".encode()
-    connection.unsent += b"" if connection.unread.startswith(b"HEAD ") else content
+    if not connection.unread.startswith(b"HEAD "):
+        connection.unsent += content
     connection.pending_responses = 0
     connection.is_input_closed = True  # Further requests are not read.
 
 
 def _has_loopback_host(headers: list[str]) -> bool:
-    hosts = [value.strip() for name, _, value in (each.partition(":") for each in headers) if name.lower() == "host"]
+    hosts: list[str] = []
+    for header in headers:
+        name, _, value = header.partition(":")
+        if name.lower() == "host":
+            hosts.append(value.strip())
     return bool(hosts) and all(map(_names_loopback, hosts))
 
 

@@ -26,7 +26,8 @@ def service_url(text: str) -> str:
     """The origin of an HTTPS URL, as browsers write it. Raises `LocalError`."""
     with suppress(ValueError):
         url = urlsplit(text.strip())
-        if url.scheme == "https" and url.hostname and url.username is None and url.path in ("", "/"):
+        is_only_origin = url.username is None and url.path in ("", "/")
+        if url.scheme == "https" and url.hostname and is_only_origin:
             host = f"[{url.hostname}]" if ":" in url.hostname else url.hostname.encode("idna").decode()
             return f"https://{host}" if url.port in (None, 443) else f"https://{host}:{url.port}"
     message = "the address of a sign-on service begins with https://, and has no path"
@@ -34,7 +35,8 @@ def service_url(text: str) -> str:
 
 
 class SignOnClient:
-    """One sign-in. All methods raise `LocalError`."""
+    """One sign-in: the user opens `link` in a browser, and gets a code for `redeem`. As in PKCE (RFC 7636), the link
+    has the hash of a secret *verifier*, which is sent with the code. All methods raise `LocalError`."""
 
     def __init__(self, url: str, proxy: HttpProxy | None = None) -> None:
         self._proxy = proxy
@@ -43,18 +45,20 @@ class SignOnClient:
         self.link = f"{self._url}{LINK_PATH}/{challenge_of(self._verifier)}"
 
     def check(self) -> None:
-        if self._request(None).get("service") != SERVICE_NAME:
+        """Raise unless a sign-on service answers at the URL."""
+        if self._request(body=None).get("service") != SERVICE_NAME:
             raise self._no_service("its answer does not name one")
 
     def redeem(self, code: str, node: str) -> JoinResponse:
+        """Exchange the code for what the node with this id needs to join."""
         try:
-            return msgspec.convert(
-                self._request({"verifier": self._verifier, "code": code, "node": node}), JoinResponse
-            )
+            answer = self._request({"verifier": self._verifier, "code": code, "node": node})
+            return msgspec.convert(answer, JoinResponse)
         except msgspec.ValidationError as error:
             raise self._no_service(str(error)) from error
 
     def _request(self, body: JoinRequest | None) -> dict[str, object]:
+        """POST `body`, or GET without one. Returns the JSON answer, or raises the error that it describes."""
         data = None if body is None else msgspec.json.encode(body)
         url = urlsplit(self._url)
         headers = {"Content-Type": "application/json", "User-Agent": "smeg-cli"}
@@ -67,10 +71,12 @@ class SignOnClient:
                 http.sock.settimeout(_TIMEOUT)
                 http.request("GET" if data is None else "POST", JOIN_PATH, data, headers)
                 with http.getresponse() as response:
-                    status, content = response.status, response.read(_MAX_ANSWER_BYTES)
+                    status = response.status
+                    content = response.read(_MAX_ANSWER_BYTES)
         except (OSError, HTTPException) as error:
             message = f"cannot reach {self._url}: {error}"
             raise LocalError("sign-on-unreachable", message, "check whether a browser opens that address") from error
+
         with suppress(ValueError):
             match parse_json(content):
                 case {"error": {"code": str(code), "message": str(message), "hint": str(hint)}}:

@@ -123,31 +123,42 @@ class TcpServer:
                 return
             except ConnectionError:
                 continue
-            except OSError:
+            except OSError:  # Such as running out of file descriptors.
                 self._paused_until = now + ACCEPT_PAUSE
                 self._epoll.unregister(self._listener)
                 return
-            if not is_allowed(client := source_address(host)):
+
+            client = source_address(host)
+            if not is_allowed(client):
                 sock.close()
                 continue
             sock.setblocking(False)
             if len(self._connections) >= self._max_connections:
-                self._disconnect(min(self.connections, key=lambda each: each.timer_started_at))
+                next_to_time_out = min(self.connections, key=lambda each: each.timer_started_at)
+                self._disconnect(next_to_time_out)
             self._connections[sock.fileno()] = Connection(sock, client, now)
             self._epoll.register(sock, select.EPOLLIN)
 
     def _write(self, connection: Connection) -> None:
+        """Send what the socket takes. Then close the connection if it is finished, or update what epoll waits for."""
         try:
             if connection.unsent:
-                del connection.unsent[: connection.socket.send(connection.unsent)]
+                sent_bytes = connection.socket.send(connection.unsent)
+                del connection.unsent[:sent_bytes]
         except BlockingIOError:
             pass
         except OSError:
             connection.abort()
+
         if connection.is_input_closed and not connection.unsent and not connection.pending_responses:
             self._disconnect(connection)
             return
-        events = (select.EPOLLIN if connection.is_reading else 0) | (select.EPOLLOUT if connection.unsent else 0)
+
+        events = 0
+        if connection.is_reading:
+            events |= select.EPOLLIN
+        if connection.unsent:
+            events |= select.EPOLLOUT
         self._epoll.modify(connection.socket, events)
 
     def _disconnect(self, connection: Connection) -> None:

@@ -125,6 +125,7 @@ class Connection:
             raise LocalError("no-ssh", "the program ssh is not installed", hint) from None
 
     def _await_login(self) -> None:
+        """Read the master's output up to `_OUTPUT_MARK`, which shows that a shell runs. Raises `LocalError`."""
         assert self._master.stdout is not None
         banner = ""
         lines = iter(partial(self._master.stdout.readline, _MAX_BANNER_LINE_BYTES), b"")
@@ -151,7 +152,9 @@ class Connection:
         )
 
     def _read_log_errors(self) -> str:
-        return "".join(deque((line for line in self._log if not line.startswith(_INFO_PREFIXES)), _MAX_ERROR_LINES))
+        errors = (line for line in self._log if not line.startswith(_INFO_PREFIXES))
+        last_errors = deque(errors, maxlen=_MAX_ERROR_LINES)
+        return "".join(last_errors)
 
     def run(self, script: str, stdin: bytes | IO[bytes] = b"", seconds: float = COMMAND_SECONDS) -> Output:
         """Run one line of POSIX shell remotely. Raises `LocalError`: `ssh-lost`, `ssh-failed`, and those of `Pipes`."""

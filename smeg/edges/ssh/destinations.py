@@ -13,9 +13,17 @@ from smeg.errors import LocalError
 
 MAX_PORT = 65535
 _DESTINATION = re.compile(
-    r"(ssh://)?(?:(?P<user>\w[\w.@+-]*)@)?"
-    r"(?:(?P<ipv6>\w*:\w*:[\w.:%-]*)"
-    r"|(?:(?P<name>\w[\w.%-]*)|\[(?P<bracketed>[\w:][\w.:%-]*)\])(?::(?P<port>[0-9]{1,5}))?)"
+    r"""
+    (ssh://)?
+    (?: (?P<user> \w[\w.@+-]* ) @ )?
+    (?:
+        (?P<ipv6> \w*:\w*:[\w.:%-]* )  # Without brackets, and so without a port.
+    |
+        (?: (?P<name> \w[\w.%-]* ) | \[ (?P<bracketed> [\w:][\w.:%-]* ) \] )
+        (?: : (?P<port> [0-9]{1,5} ) )?
+    )
+    """,
+    re.VERBOSE,
 )
 
 
@@ -29,7 +37,8 @@ class Destination(NamedTuple):
         """Raises `LocalError`, also for text that ssh would take for an option, or a `ProxyCommand` for shell code."""
         match = _DESTINATION.fullmatch(text)
         port = int(match["port"]) if match and match["port"] else None
-        if match is None or (port is not None and not 1 <= port <= MAX_PORT):
+        is_port_valid = port is None or 1 <= port <= MAX_PORT
+        if match is None or not is_port_valid:
             hint = "write [USER@]HOST[:PORT], or [USER@][IPV6-ADDRESS]:PORT"
             raise LocalError("bad-argument", f"{text!r} is not a destination for ssh", hint)
         return cls(match["user"], match["ipv6"] or match["name"] or match["bracketed"], port)
@@ -37,11 +46,13 @@ class Destination(NamedTuple):
     def __str__(self) -> str:
         if self.port is None:
             return self._with_user(self.host)
-        return self._with_user(f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}")
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return self._with_user(f"{host}:{self.port}")
 
     def arguments(self) -> list[str]:
         """The arguments for ssh. An earlier option for the port or the user takes precedence."""
-        return [*([] if self.port is None else [f"-oPort={self.port}"]), self._with_user(self.host)]
+        options = [] if self.port is None else [f"-oPort={self.port}"]
+        return [*options, self._with_user(self.host)]
 
     def _with_user(self, host: str) -> str:
         return host if self.user is None else f"{self.user}@{host}"
@@ -50,4 +61,6 @@ class Destination(NamedTuple):
 def with_default_port(text: str, port: int | None) -> str:
     """A destination with this port, unless the destination has a port already. Raises `LocalError`."""
     destination = Destination.parse(text)
-    return str(destination._replace(port=port)) if port and destination.port is None else text
+    if port and destination.port is None:
+        return str(destination._replace(port=port))
+    return text

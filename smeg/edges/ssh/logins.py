@@ -53,6 +53,8 @@ _MESH_OPTIONS = (
 
 @dataclass(frozen=True, slots=True)
 class Login:
+    """How an ssh connection to a machine was made, for `save_login`."""
+
     account: Account
     destination: str
     options: tuple[str, ...]
@@ -70,10 +72,12 @@ class _SavedLogin(NamedTuple):
 
 
 def _parse_saved(text: str) -> _SavedLogin | None:
+    """Parse a member's file. None if its first line is missing or malformed."""
     if (first_line := _FIRST_LINE.match(text)) is None:
         return None
     rest = text[first_line.end() :]
-    settings = [Setting("port", first_line["port"]), *(Setting(*each) for each in _SETTING.findall(rest))]
+    settings = [Setting("port", first_line["port"])]
+    settings += [Setting(keyword, value) for keyword, value in _SETTING.findall(rest)]
     key_lines = _SETTING.sub("", rest).strip()
     return _SavedLogin(first_line["destination"], int(first_line["port"]), settings, has_host_key=bool(key_lines))
 
@@ -94,10 +98,12 @@ def save_login(login: Login, node: str, address: IPv6Address) -> None:
         if saved and _host_and_port(saved.destination) != _host_and_port(login.destination):
             message = f"{_login_file(account, node)} has the login {saved.destination} for this member"
             raise LocalError("other-login", message, "if that is this machine, delete the file and run `add` again")
+
     settings = login_settings(login.account, Destination.parse(login.destination), login.options)
     values = dict(settings)
     old_text = _run_on_file(login.account, node, _READ_SCRIPT)
     port, key = _find_sshd(login, address, int(values["port"]), old_text)
+
     comments = [f"{login.destination} port {port}", f"user {values['user']}"]
     comments += [f"{keyword} {value}" for keyword, value in non_default_keys(login.account, settings)]
     text = "".join(f"# {comment}\n" for comment in comments) + f"{node} {key}\n"
@@ -117,15 +123,20 @@ def _find_sshd(login: Login, address: IPv6Address, dialled_port: int, saved_text
     likeliest = login.accepted_port or dialled_port
     ports = list(dict.fromkeys([likeliest, dialled_port]))
     saved = _parse_saved(saved_text)
-    if saved and saved.port == likeliest and (key := _host_keys(saved_text).get(login.fingerprint)):
-        return likeliest, key
+    if saved and saved.port == likeliest:
+        saved_key = _host_keys(saved_text).get(login.fingerprint)
+        if saved_key:
+            return likeliest, saved_key
+
     shows_other_keys = False
     for port in ports:
         scan = ["ssh-keyscan", "-t", "ed25519,ecdsa,rsa", "-T", str(_CONNECT_SECONDS), "-p", str(port), str(address)]
         keys = _host_keys(run_ssh_tool(login.account, scan).stdout)
         if login.fingerprint in keys:
             return port, keys[login.fingerprint]
-        shows_other_keys |= bool(keys)
+        if keys:
+            shows_other_keys = True
+
     if shows_other_keys:
         message = f"the member at {address} has other host keys than this machine, which claims to be that member"
         raise LocalError("other-node", message, "check whether one of the two is a clone")
@@ -139,7 +150,8 @@ def _host_keys(known_hosts: str) -> dict[str, str]:
     keys = {}
     for key in _HOST_KEY.findall(known_hosts):
         with suppress(ValueError):  # Skip a key with invalid base64.
-            digest = sha256(b64decode(key.partition(" ")[2])).digest()
+            _, _, encoded = key.partition(" ")
+            digest = sha256(b64decode(encoded)).digest()
             keys[f"SHA256:{b64encode(digest).decode().rstrip('=')}"] = key
     return keys
 
@@ -158,11 +170,14 @@ def log_in_to_member(
         Destination.parse(f"{user}@{address}")  # Refuses characters that a shell would interpret.
         given = [Setting("user", user), *given]
     for account in accounts:
-        if text := _run_on_file(account, node, _READ_SCRIPT):
-            if (saved := _parse_saved(text)) is None:
-                message = f"the first line of {_login_file(account, node)} is not `# [USER@]HOST port PORT`"
-                raise LocalError("file-failed", message, "delete the file, and give --user")
-            return _connect(account, node, address, [*given, *saved.settings], saved)
+        text = _run_on_file(account, node, _READ_SCRIPT)
+        if not text:
+            continue
+        saved = _parse_saved(text)
+        if saved is None:
+            message = f"the first line of {_login_file(account, node)} is not `# [USER@]HOST port PORT`"
+            raise LocalError("file-failed", message, "delete the file, and give --user")
+        return _connect(account, node, address, [*given, *saved.settings], saved)
 
     def connect_unsaved(account: Account) -> Connection:
         configured = member_settings(account, names) if names else []
@@ -179,7 +194,8 @@ def _connect(
     has_saved_key = saved is not None and saved.has_host_key
     options = [*_MESH_OPTIONS, f"-oHostName={address}", *as_options(settings)]
     if has_saved_key:
-        options += as_options([Setting("userknownhostsfile", _login_file(account, node).replace("%", "%%"))])
+        known_hosts = _login_file(account, node).replace("%", "%%")  # ssh expands tokens such as `%h` in this path.
+        options += as_options([Setting("userknownhostsfile", known_hosts)])
         options += ["-oStrictHostKeyChecking=yes", "-oUpdateHostKeys=no"]
     # Release 1.4 let ssh store host keys under the address. An alias would hide a change of such a key.
     if has_saved_key or not knows_host_key(account, Destination.parse(destination), options):

@@ -28,6 +28,7 @@ TMPFS_FOLDER = Path("/run", USER_NAME)
 CAPABILITIES = {"NET_ADMIN": 12, "NET_RAW": 13, "NET_BIND_SERVICE": 10}
 """The capabilities that the daemon keeps, with their numbers in linux/capability.h."""
 _CAPABILITY_VERSION = 0x20080522
+_MAX_CAPABILITIES = 64
 # From linux/prctl.h.
 _SET_DUMPABLE = 4
 _SET_KEEPCAPS = 8
@@ -54,7 +55,8 @@ def daemon_user() -> User | None:
 
 
 def is_daemon_user(uid: int) -> bool:
-    return (user := daemon_user()) is not None and user.uid == uid
+    user = daemon_user()
+    return user is not None and user.uid == uid
 
 
 def belongs_to_daemon(path: Path) -> bool:
@@ -74,7 +76,10 @@ def traversed_paths(path: Path, seen_links: set[Path]) -> Iterator[Path]:
     """Each folder, link and file that a lookup of `path` passes. Links in `seen_links` are not followed again."""
     for component in (*reversed(path.absolute().parents), path.absolute()):
         yield component
-        if os.path.islink(component) and (link := component.parent.resolve() / component.name) not in seen_links:
+        if not os.path.islink(component):
+            continue
+        link = component.parent.resolve() / component.name
+        if link not in seen_links:
             seen_links.add(link)
             yield from traversed_paths(link.parent / link.readlink(), seen_links)
 
@@ -88,7 +93,10 @@ def trusted_config_files(root: bool) -> tuple[Path, ...]:
 def own_capabilities(numbers: Mapping[str, int]) -> list[str]:
     """Those of the capabilities in `numbers` that are in this process's effective set."""
     found = re.search(r"^CapEff:\s*(\w+)", read_kernel_file("/proc/self/status"), re.MULTILINE)
-    return [name for name, number in numbers.items() if found and int(found[1], 16) >> number & 1]
+    if found is None:
+        return []
+    effective_mask = int(found[1], 16)
+    return [name for name, number in numbers.items() if effective_mask & (1 << number)]
 
 
 def drop_privileges(user: User) -> None:
@@ -103,18 +111,25 @@ def drop_privileges(user: User) -> None:
     def prctl(option: int, first: int, second: int = 0) -> int:
         return int(libc.prctl(option, *map(ctypes.c_ulong, (first, second, 0, 0))))
 
-    bounding_set = {number for number in range(64) if prctl(_CAPBSET_READ, number) == 1}
+    # Give up all other capabilities for good.
+    bounding_set = {number for number in range(_MAX_CAPABILITIES) if prctl(_CAPBSET_READ, number) == 1}
     kept = bounding_set & set(CAPABILITIES.values())
     for number in bounding_set - kept:
         check(prctl(_CAPBSET_DROP, number))
     check(prctl(_SET_NO_NEW_PRIVS, 1))
+
+    # Become the user. Without KEEPCAPS, that would clear the permitted set.
     check(prctl(_SET_KEEPCAPS, 1))
     os.setgroups([])
     os.setresgid(user.gid, user.gid, user.gid)
     os.setresuid(user.uid, user.uid, user.uid)
     check(prctl(_SET_DUMPABLE, 0))
-    mask = sum(1 << number for number in kept)  # For the effective, permitted and inheritable sets.
-    check(libc.capset((ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0), (ctypes.c_uint32 * 6)(mask, mask, mask)))
+
+    # Enable the kept capabilities with capset(2), and pass them on to child processes.
+    mask = sum(1 << number for number in kept)
+    header = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0)  # The pid 0 means this thread.
+    sets = (ctypes.c_uint32 * 6)(mask, mask, mask)  # Effective, permitted and inheritable. Their upper halves stay 0.
+    check(libc.capset(header, sets))
     for number in kept:
         check(prctl(_CAP_AMBIENT, _CAP_AMBIENT_RAISE, number))
 
@@ -122,7 +137,9 @@ def drop_privileges(user: User) -> None:
 def as_owner(path: Path, work: Callable[[], T], result: type[T]) -> T:
     """Call `work`, as the daemon's user if the path belongs to that user: see `as_user`."""
     user = daemon_user()
-    return as_user(user, work, result) if user is not None and belongs_to_daemon(path) else work()
+    if user is not None and belongs_to_daemon(path):
+        return as_user(user, work, result)
+    return work()
 
 
 def as_user(user: User, work: Callable[[], T], result: type[T]) -> T:
@@ -130,6 +147,7 @@ def as_user(user: User, work: Callable[[], T], result: type[T]) -> T:
     `result` is the type that the work returns. Raises `LocalError`."""
     if os.geteuid() != 0 or user.uid == 0:
         return work()
+
     read_end, write_end = os.pipe()
     if (child := os.fork()) == 0:
         try:
@@ -142,6 +160,7 @@ def as_user(user: User, work: Callable[[], T], result: type[T]) -> T:
     with open(read_end, "rb") as reader:
         packed = reader.read()
     os.waitpid(child, 0)
+
     try:
         problem, value = msgpack.decode(packed, type=tuple[Problem | None, bytes])
         if problem is None:
@@ -152,6 +171,7 @@ def as_user(user: User, work: Callable[[], T], result: type[T]) -> T:
 
 
 def _work_in_child(user: User, work: Callable[[], object]) -> tuple[Problem | None, bytes]:
+    """Returns the problem if the work has failed, or else None and its result in MessagePack."""
     try:
         # The user could take over any subprocess of the work, so drop root's terminal and environment first.
         os.setsid()

@@ -65,7 +65,8 @@ class Manifest:
     @property
     def order(self) -> tuple[tuple[int, ...], int]:
         """A sort key: newer builds are greater. A suffix such as `rc1` is ignored, so the commit time decides."""
-        return tuple(int(number) for number in re.findall(r"\d{1,18}", self.version)[:3]), self.commit_time
+        major_minor_patch = re.findall(r"\d{1,18}", self.version)[:3]
+        return tuple(int(number) for number in major_minor_patch), self.commit_time
 
     @property
     def full_version(self) -> str:
@@ -100,9 +101,11 @@ def version_before_upgrade(folder: Path | None) -> str | None:
     if folder is None or not (folder.parent / "go-back").exists():
         return None
     try:
-        return (folder.parent / "previous").readlink().name.rpartition("-")[0]
+        previous_build = (folder.parent / "previous").readlink()
     except FileNotFoundError:
         return None
+    version, _, _hash = previous_build.name.rpartition("-")
+    return version
 
 
 def programs_folder() -> Path:

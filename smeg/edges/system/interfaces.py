@@ -25,6 +25,9 @@ _SIOCGIFFLAGS = 0x8913
 _SIOCGIFADDR = 0x8915
 _SIOCGIFNETMASK = 0x891B
 _IFF_RUNNING = 0x40
+_IFREQ_FLAGS_OFFSET = 16
+_IFREQ_ADDRESS = slice(20, 24)
+"""Where `struct ifreq` has its `sin_addr`."""
 _IFA_F_TEMPORARY = 0x01
 _IFA_F_DEPRECATED = 0x20
 _IFA_F_TENTATIVE = 0x40
@@ -65,9 +68,15 @@ def mesh_interfaces() -> set[str]:
 def has_carrier(interface: str) -> bool:
     """Also True if the interface's flags cannot be read."""
     with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-        response = fcntl.ioctl(sock, _SIOCGIFFLAGS, struct.pack("256s", os.fsencode(interface)))
-        return bool(struct.unpack_from("=H", response, 16)[0] & _IFF_RUNNING)
+        response = _query_interface(sock, _SIOCGIFFLAGS, interface)
+        (flags,) = struct.unpack_from("=H", response, _IFREQ_FLAGS_OFFSET)
+        return bool(flags & _IFF_RUNNING)
     return True
+
+
+def _query_interface(sock: socket.socket, request: int, interface: str) -> bytes:
+    """Run an ioctl of netdevice(7), and return the `struct ifreq` that it has filled in. Raises `OSError`."""
+    return fcntl.ioctl(sock, request, struct.pack("256s", os.fsencode(interface)))
 
 
 def ipv4_addresses() -> list[HostAddress[IPv4Address]]:
@@ -76,11 +85,10 @@ def ipv4_addresses() -> list[HostAddress[IPv4Address]]:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         for _, name in socket.if_nameindex():
             with suppress(OSError):  # The interface has no IPv4 address, or is gone.
-                address, mask = (
-                    fcntl.ioctl(probe, code, struct.pack("256s", os.fsencode(name)))[20:24]  # `sin_addr` in `ifreq`.
-                    for code in (_SIOCGIFADDR, _SIOCGIFNETMASK)
-                )
-                found.append(HostAddress(name, IPv4Address(address), length=int.from_bytes(mask, "big").bit_count()))
+                address = _query_interface(probe, _SIOCGIFADDR, name)[_IFREQ_ADDRESS]
+                mask = _query_interface(probe, _SIOCGIFNETMASK, name)[_IFREQ_ADDRESS]
+                prefix_length = int.from_bytes(mask, "big").bit_count()
+                found.append(HostAddress(name, IPv4Address(address), length=prefix_length))
     return found
 
 
@@ -145,7 +153,10 @@ def is_internal(interface: str) -> bool:
 
 def is_container_bridge(interface: str) -> bool:
     folder = _SYS_CLASS_NET / interface
-    return (folder / "bridge").is_dir() and not any(_may_lead_outside(port.name) for port in _entries(folder / "brif"))
+    if not (folder / "bridge").is_dir():
+        return False
+    ports = _entries(folder / "brif")
+    return not any(_may_lead_outside(port.name) for port in ports)
 
 
 def is_tun_or_tap(interface: str) -> bool:
@@ -153,10 +164,12 @@ def is_tun_or_tap(interface: str) -> bool:
 
 
 def is_tunnel(interface: str) -> bool:
+    """Whether it is a tun or tap device, or has a tunnel's link type and no hardware behind it."""
+    if is_tun_or_tap(interface):
+        return True
     folder = _SYS_CLASS_NET / interface
-    return is_tun_or_tap(interface) or (
-        read_kernel_file(folder / "type") in _TUNNEL_LINK_TYPES and not (folder / "device").exists()
-    )
+    has_tunnel_type = read_kernel_file(folder / "type") in _TUNNEL_LINK_TYPES
+    return has_tunnel_type and not (folder / "device").exists()
 
 
 def _may_lead_outside(port: str) -> bool:

@@ -30,7 +30,10 @@ class _ReplacedFileGuard:
         if fullname.partition(".")[0] not in self._packages:
             return None
         for finder in sys.meta_path:
-            if not isinstance(finder, _ReplacedFileGuard) and (spec := finder.find_spec(fullname, path, target)):
+            if isinstance(finder, _ReplacedFileGuard):
+                continue
+            spec = finder.find_spec(fullname, path, target)
+            if spec:
                 if spec.origin is not None and _stamp(spec.origin) != self._stamps.get(spec.origin):
                     raise ImportError(f"{spec.origin} has changed", name=fullname)
                 return spec
@@ -55,6 +58,7 @@ def refuse_replaced_files(*packages: str) -> None:
 
 @contextmanager
 def late_imports() -> Iterator[None]:
+    """Turn the failure of an import in this block into a `LocalError` that asks for a restart."""
     try:
         yield
     except (ImportError, SyntaxError, OSError) as error:

@@ -32,7 +32,8 @@ def new_file(path: Path, mode: int, *, for_sudo_user: bool = True) -> Iterator[C
     except OSError as error:
         raise LocalError("file-failed", f"cannot create {path}: {error.strerror}", "choose another path") from error
 
-    if for_sudo_user and mode == PRIVATE and os.geteuid() == 0 and os.environ.get("SUDO_UID", "").isdecimal():
+    is_under_sudo = os.geteuid() == 0 and os.environ.get("SUDO_UID", "").isdecimal()
+    if for_sudo_user and mode == PRIVATE and is_under_sudo:
         with suppress(OSError):  # The file then stays root's.
             os.fchown(descriptor, int(os.environ["SUDO_UID"]), -1)
 
