@@ -60,7 +60,7 @@ def separate_privileges(source: ConfigSource, clean_up: bool) -> Separation:
     if user is None:
         return Separation(has_helper=False, obstacle=f"this host has no user {USER_NAME}")
 
-    # Before the state folder is handed over, an obstacle only keeps the daemon root. Afterwards it is an error.
+    # Until the state folder is handed over, an obstacle keeps the daemon root. Afterwards an exposed file is an error.
     if is_user_owned:
         refuse_exposed_files(config, config_text.path)
     else:

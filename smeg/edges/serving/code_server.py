@@ -207,7 +207,7 @@ class CodeServer:
         await _close(writer)
 
     async def _exchange(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """The inviter's side of the exchange. The code is used up only when the client confirms the token's receipt."""
+        """The inviter's side of the exchange. Each opening costs the code an attempt, and a receipt removes it."""
         self._silent_connections.add(writer)
         try:
             opening = await reader.readexactly(OPENING_BYTES)
