@@ -199,7 +199,7 @@ class HostsActor(Actor):
         return [*self._short_names.report(clashes), applied, *set_up]
 
     def _write_names(self, assignment: Assignment, overlapping: list[Network], now: float) -> bool:
-        """Write all entries. Returns False if another program has the file open. Raises `LocalError`."""
+        """Write all entries. False if another program has the file open, or keeps changing it. Raises `LocalError`."""
         zones = self._zone.zones_by_network()
         ids = self._zone.mesh_ids_by_label()
         fqdns = [(name, writable_addresses(addresses, overlapping)) for name, addresses in self._zone.fqdn_entries()]
