@@ -164,7 +164,7 @@ class Publisher:
         if not self.writer.has_changes() or self._has_to_wait():
             return None
         if self.writer.has_changed_relay():
-            return now  # A client is unreachable until its new relay is published.
+            return now  # While the former relay is alive, members use the one that the record names.
         return max(self._next_record_at, self._conflicts.paused_until)
 
     def _has_to_wait(self) -> bool:

@@ -20,7 +20,7 @@ LONGEST_RETRY = 24 * 3600.0
 FAILURE_THRESHOLD = 2
 """The number of failed lookups in a row after which the failure is reported."""
 TIMEOUT_THRESHOLD = 3
-"""That number if the last lookup has timed out. Unlike an answer, a timeout says nothing about the cause."""
+"""That number if the last lookup got an error or no answer, which says nothing about the cause."""
 RANDOM_BYTES = 3
 """The length of the random suffix of a test label, which is written in hexadecimal."""
 _MAX_DOMAIN_LENGTH = MAX_LENGTH - len(f"{CHECK_LABEL_PREFIX}.") - 2 * RANDOM_BYTES
