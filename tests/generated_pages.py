@@ -89,7 +89,7 @@ PARTS: dict[str, Callable[[], str]] = {
     "problems.md": _problems,
     "configuration.md": _keys,
     "metrics.md": families.markdown_table,
-    "../internals/formats.md": _state_files,
+    "state-folder.md": _state_files,
 }
 
 

@@ -1,7 +1,7 @@
 """Lists every file of the state folder, with its format and the policy for damage. `loader.py` reads and writes them.
 
-Backups, the check for symlinks and the tables in `docs/internals/formats.md` all follow from this list. A new file
-needs a row here, and a feature that writes it in `tests/edges/full_state.py`.
+Backups, the check for symlinks and the tables in `docs/reference/state-folder.md` all follow from this list. A new
+file needs a row here, and a feature that writes it in `tests/edges/full_state.py`.
 """
 
 from __future__ import annotations
