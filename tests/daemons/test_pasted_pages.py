@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from ipaddress import ip_network
 
+import click
 import pytest
 
 from scenarios.real.hosts import World
@@ -20,7 +21,7 @@ from tests.daemons.natted import Nat
 from tests.daemons.phones import Phone
 from tests.daemons.plain_wireguard import SERVER, add_allowed_ips, start_plain_wireguard
 from tests.helpers.nodes import make_world, wait_for, wait_for_value
-from tests.helpers.pasting import EXAMPLE, blocks, recipes, with_code
+from tests.helpers.pasting import EXAMPLE, blocks, printed_as_shown, recipes, transcript, with_code
 
 pytestmark = pytest.mark.long
 
@@ -118,11 +119,15 @@ def test_three_machines_reach_each_other_by_name_after_the_readme(world: World) 
 
 
 def test_machines_join_by_a_code_and_by_a_token(alone: Machines) -> None:
-    with reading(alone, "members#Add a machine") as reader:
-        reader.paste("server", "laptop", "server")
-        copy_from_server(alone, "home.token", "desktop")
-        reader.paste("desktop")
-        reader.check("desktop", "1 received")
+    add, invite, up, show = (command for _, command, _ in transcript("docs/guides/members.md#Add a machine"))
+    assert "smeg-cli add" in add, "only the command that needs ssh is left out"
+    alone.paste("desktop", with_code(up.replace(up.split()[-1], EXAMPLE), alone.paste("server", invite)))
+    assert "desktop" in alone.paste("server", show)
+    with reading(alone, "members#Tokens") as reader:
+        reader.paste("server")
+        copy_from_server(alone, "home.token", "laptop")
+        reader.paste("laptop")
+    wait_for("both reach each other", lambda: alone.pings("desktop", "laptop.home.smeg"), 15)
 
 
 def test_a_machine_behind_nat_is_reached(world: World, alone: Machines) -> None:
@@ -130,8 +135,9 @@ def test_a_machine_behind_nat_is_reached(world: World, alone: Machines) -> None:
     use_resolver(alone["laptop"], "127.0.0.1")
     with reading(alone, "nat-traversal#Join from behind NAT") as reader:
         reader.output = alone.paste("server", "smeg-cli invite --code")
-        reader.paste("laptop", "laptop")
+        reader.paste("laptop")
         reader.check("server", "path:")
+        reader.paste("laptop")
     wait_for_value("the laptop's role", lambda: members(alone)["laptop"]["role"], "client", 10)
 
 
@@ -222,14 +228,15 @@ def test_a_machine_of_a_fleet_joins_with_its_tag(alone: Machines) -> None:
         reader.paste("server")
         copy_from_server(alone, "worker.token", "worker-1")
         reader.paste("worker-1")
-        reader.check("server", "worker-1")
+        reader.check("server", "1 of 100")
+    assert members(alone)["worker-1"]["tags"] == ["worker"]
 
 
 def test_machines_are_removed_and_can_be_invited_again(pair: Machines) -> None:
     join(pair, "laptop")
     with reading(pair, "members#Remove a machine") as reader:
         reader.paste("server", "desktop", "server")
-        reader.check("server", "evicted")
+    wait_for("the log has the eviction", lambda: "evicted" in pair.paste("server", "smeg-cli history"), 15)
     assert members(pair).keys() == {"server"}
     join(pair, "laptop")
     assert members(pair).keys() == {"server", "laptop"}
@@ -268,8 +275,10 @@ def test_two_meshes_are_bridged(pair: Machines) -> None:
 def test_given_names_and_a_new_name_are_found(office: Machines) -> None:
     Reader(office, "subnet-routers#Share a subnet").paste("server", "desktop")
     with reading(office, "dns#Add a DNS record or rename a machine") as reader:
-        reader.paste("server", "server", "desktop")
-        reader.check("server", "1 received")
+        reader.paste("server", "desktop")
+        reader.check("server", "berlin")
+    names = [f"{name}.home.smeg" for name in ("wiki", "printer", "berlin")]
+    wait_for("the names answer", lambda: all(office.pings("server", name) for name in names), 15)
 
 
 def test_the_names_of_an_office_are_found(office: Machines) -> None:
@@ -295,23 +304,24 @@ def test_rules_keep_a_contractor_from_the_server(pair: Machines) -> None:
 
 
 def test_a_second_admin_invites(pair: Machines) -> None:
-    with reading(pair, "admins#Add a second admin") as reader:
-        reader.paste("server", "server", "server")
-        reader.check("desktop", "@")
+    for _, command, shown in transcript("docs/guides/admins.md#Add a second admin"):
+        output = click.unstyle(pair.paste("server", f"export COLUMNS=200\n{command}"))
+        assert printed_as_shown(output, shown), output
+    wait_for("the new admin invites", lambda: pair.attempt("desktop", "smeg-cli invite --code").returncode == 0, 15)
 
 
 def test_a_name_follows_a_new_key(pair: Machines) -> None:
     before = members(pair)["desktop"]["address"]
     with reading(pair, "members#Rotate a WireGuard key") as reader:
         reader.paste("desktop", "desktop")
-        reader.check("server", "1 received")
-    assert members(pair)["desktop"]["address"] != before
+    wait_for("the address changes", lambda: members(pair)["desktop"]["address"] != before, 15)
+    wait_for("the name leads to it", lambda: pair.pings("server", "desktop.home.smeg"), 15)
 
 
 def test_the_service_returns_to_its_mesh(alone: Machines) -> None:
     with reading(alone, "install#Start at boot, stop and restart") as reader:
-        reader.paste("server", "server", "server")
-        reader.check("server", "mesh:    home")
+        reader.paste("server")
+    wait_for("the mesh is back", lambda: "mesh:    home" in alone.attempt("server", "smeg-cli status").stdout, 15)
 
 
 @pytest.mark.parametrize("ran_up_first", [False, True])
@@ -324,7 +334,7 @@ def test_a_backup_moves_a_member_to_a_new_machine(pair: Machines, ran_up_first: 
         reader.paste("server")
         copy_from_server(pair, "home.backup", "new")
         reader.paste("new")
-        reader.check("new", "desktop")
+    wait_for("it lists the others", lambda: "desktop" in pair.attempt("new", "smeg-cli members").stdout, 15)
     wait_for("the old name leads to the new machine", lambda: pair.pings("desktop", "server.home.smeg"), 10)
 
 
@@ -337,5 +347,6 @@ def test_the_versions_are_listed_after_an_upgrade(alone: Machines) -> None:
 
 def test_an_uninstalled_machine_is_gone(pair: Machines) -> None:
     with reading(pair, "install#Uninstall") as reader:
-        assert "smeg-home" not in reader.paste("desktop", "desktop")
+        reader.paste("desktop")
+    assert "smeg-home" not in pair.paste("desktop", "ip -brief link")
     assert members(pair).keys() == {"server"}
