@@ -6,6 +6,7 @@ from smeg.errors import LocalError
 from smeg.sso.claims import read_claims
 from smeg.sso.policy import TEMPLATE, Policy, load_policy, misspelling_problems
 from smeg.sso.sessions import LIFETIME, MAX_PER_HOLDER, Expiring
+from tests.helpers.pasting import blocks
 
 TEXT = "allow:\n  groups: [Büro, no, 007]\n  emails: Kim@example.org\n  googleDomains: [Example.com]\n"
 
@@ -17,6 +18,12 @@ def load(tmp_path):
         return load_policy(tmp_path / "policy.yaml")
 
     return load
+
+
+def test_the_policy_in_the_guide_is_valid_and_shows_the_defaults(load):
+    (text,) = blocks("docs/guides/sso.md#The policy", "yaml")
+    tags = {"developers": {"dev"}, "operators": {"dev", "ops"}}
+    assert load(text) == Policy(groups={"staff"}, emails={"kim@partner.example"}, tags=tags)
 
 
 @pytest.mark.parametrize(
