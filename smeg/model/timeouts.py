@@ -22,7 +22,7 @@ to the whole mesh that it is alive. A node that is short of CPU declares no fals
 | a client | its next ping of an overdue peer | `client_ping_pause` | The peer may be overloaded by such pings. |
 | a dialler | a gossip handshake | `handshake_factor` | A retry doubles the work of the other end. |
 
-All times are in seconds. `docs/internals/testing.md` names a test for each rule.
+All times are in seconds. `docs/internals/protocol.md` states the rules.
 """
 
 from __future__ import annotations
