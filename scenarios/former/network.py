@@ -25,8 +25,9 @@ def find(
     if curve not in self.shared or source is None:
         return first
 
-    linked, starts = source.linked.get(curve, (None, 0))
-    if linked is not None and linked.state is State.LISTENING and linked.starts == starts:
+    # `starts` counts a host's daemon starts. A connection does not survive a restart at the other end.
+    linked, starts_when_linked = source.linked.get(curve, (None, 0))
+    if linked is not None and linked.state is State.LISTENING and linked.starts == starts_when_linked:
         return linked
 
     dialled = [self.station_at(endpoint) for endpoint in endpoints]
@@ -41,6 +42,7 @@ def find(
 def holders(self: Network, curve: bytes, endpoints: tuple[Endpoint, ...], source: Station) -> list[Station]:
     """All other hosts with this key that have a connection with `source`, or else the host at the endpoints."""
     if curve in self.shared:
+        # A host records its connections by the other end's key, so `source` cannot tell these hosts apart. Ask them.
         with_key = (one for one in self.stations if one.curve == curve)
         connected = [one for one in with_key if one.is_connected(source)]
     else:

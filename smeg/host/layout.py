@@ -25,7 +25,9 @@ GLOBAL_FORWARDING = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding
 
 class Layout(Struct, frozen=True, dict=True):
     """Everything that is derived from a host's settings, meshes and network state. *Devices* are plain WireGuard
-    clients, such as phones. A *shared subnet* is a LAN that a member routes for the mesh, as its subnet router."""
+    clients, such as phones. A *shared subnet* is a LAN that a member routes for the mesh, as its subnet router.
+    A *service address* is one IPv4 address that several members serve. *Split tunnelling* (`exit use --except`) lets
+    chosen destinations and Unix accounts of this host bypass its exit node."""
 
     settings: HostSettings
     meshes: tuple[MeshOnHost, ...]  # IPv4 is off in those whose network clashes with one of the host.
@@ -52,36 +54,46 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def exit_sources(self) -> list[Network]:
-        """The source networks whose packets use the exit node when this host forwards them."""
+        """The networks behind this host: all private ones, and the subnets that it routes. Packets that it forwards
+        from there use the exit node."""
         return [*NOT_INTERNET, *self.routed_subnets]
 
     @cached_property
     def exit_exempt(self) -> list[Network]:
-        """The local destinations, which bypass the exit node. A public LAN counts only if it is at most an IPv6 /64 and
-        this host is its router. Otherwise a hostile router could declare any part of the internet to be local."""
-        exempt = [*self.exit_sources, *_networks(link for link in self.facts.links if link.is_for_containers)]
-        if self.facts.sysctls.get(GLOBAL_FORWARDING[6]) == "1":
+        """The local destinations, which bypass the exit node."""
+        behind_this_host = self.exit_sources  # As destinations, the same networks are local.
+        containers = _networks(link for link in self.facts.links if link.is_for_containers)
+        exempt = [*behind_this_host, *containers]
+
+        # A public LAN counts only if this host is its IPv6 router, and its prefix is /64 or longer. Otherwise a hostile
+        # router could declare any part of the internet to be local.
+        forwards_ipv6 = self.facts.sysctls.get(GLOBAL_FORWARDING[6]) == "1"
+        if forwards_ipv6:
             lans = _networks(filter(self.is_gateway_for, self.facts.links))
             exempt += (each for each in lans if each.version == 6 and each.prefixlen >= 64)
         return exempt
 
     @property
     def excepted_networks(self) -> Collection[Network]:
-        """The destinations of split tunnelling. They are not `exit_exempt`, which also applies to the users of this
-        exit node, and decides what it masquerades."""
+        """The destinations that bypass the exit node by split tunnelling.
+
+        They are kept out of `exit_exempt`, because they must not affect the members that use this host as their exit
+        node. `exit_exempt` also applies to those members' packets, and decides which of them are masqueraded."""
         return self.settings.exit.exceptions.networks
 
     @property
     def excepts_queries(self) -> bool:
         """Whether `excepted_networks` also apply to DNS queries. On an exit node they do not, because its resolver asks
-        on behalf of its users."""
+        on behalf of other members."""
         return not self.sends_dns_to_exit and not self.is_exit
 
     @property
     def excepted_users(self) -> list[int]:
-        """The users of split tunnelling. The commands refuse root, as whom the kernel routes forwarded packets, and
-        the daemon's user, who asks DNS servers for others. A stored id may have become the daemon's since."""
-        return sorted(set(self.settings.exit.exceptions.users) - {0, self.facts.user})
+        """The ids of the Unix accounts whose traffic bypasses the exit node by split tunnelling."""
+        # Two accounts act for other machines: the kernel routes forwarded packets as root, and the daemon sends DNS
+        # queries for others. The commands refuse both, but a stored id may have become the daemon's since.
+        root_and_daemon = {0, self.facts.user}
+        return sorted(set(self.settings.exit.exceptions.users) - root_and_daemon)
 
     def is_gateway_for(self, link: HostLink) -> bool:
         """Whether this host is the internet gateway of the machines on this link."""
@@ -139,8 +151,8 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def denied_to_exit_users(self) -> list[Network]:
-        """The networks that this exit node's users may not reach: private ones, and the IPv6 prefixes of LANs, whose
-        hosts rely on their router's firewall. The prefix of an uplink without private IPv4 counts as internet."""
+        """The networks that members may not reach through this exit node: private ones, and the IPv6 prefixes of LANs,
+        whose hosts rely on their router's firewall. The prefix of an uplink without private IPv4 counts as internet."""
         lans = []
         for link in self.facts.links:
             is_ipv6_uplink = 6 in link.default_routes
@@ -219,28 +231,39 @@ class Layout(Struct, frozen=True, dict=True):
         """The directly connected public networks that are not `exit_exempt`."""
         return [network for network in _networks(self.facts.links) if not _within(network, self.exit_exempt)]
 
+    def _own_addresses(self) -> list[Network]:
+        """This host's addresses in its meshes and in its mapped subnets, each as a network of one address."""
+        addresses: list[Address] = list(self.facts.mesh_addresses)
+        addresses += [address for _, address in self.own_mapped_addresses()]
+        addresses += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
+        return [ip_network(address) for address in addresses]
+
     def networks(self) -> Mapping[str, Collection[Network]]:
-        """The elements of the nftables address sets. These keep their released names, which `nft list` shows, even
-        where a property is clearer. `foreign_devices` are the `exit_devices` that other machines have added."""
-        own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_mapped_addresses())]
-        own += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
-        meshes = [*self.own_meshes, *(network for mesh in self.meshes for network in mesh.bridged)]
-        exit_dns: list[Address] = list(EXIT_DNS_IPS)
+        """The elements of the nftables address sets, which `packet_path.py` describes. The sets keep their released
+        names, which `nft list` shows, even where a property is clearer."""
+        own_addresses = self._own_addresses()
+        bridged_meshes = [network for mesh in self.meshes for network in mesh.bridged]
+        meshes = [*self.own_meshes, *bridged_meshes]
+        exit_devices_added_elsewhere = [address for mesh in self.meshes for address in mesh.foreign_devices]
+        directly_connected = _networks(self.facts.links)
+        exit_dns_servers: list[Network] = [ip_network(address) for address in EXIT_DNS_IPS]
+        reached_only_through_mesh = [*meshes, *self.remote_subnets, *exit_dns_servers]
+
         return {
-            "own": list(map(ip_network, own)),
+            "own": own_addresses,
             "meshes": meshes,
             "devices": self.devices,
             "exit_devices": self.exit_devices,
-            "foreign_devices": [address for mesh in self.meshes for address in mesh.foreign_devices],
+            "foreign_devices": exit_devices_added_elsewhere,
             "shared": self.remote_subnets,  # Shared by others, unlike `settings.shared`.
-            "local": [*_networks(self.facts.links), *self.shadowed_servers],
+            "local": [*directly_connected, *self.shadowed_servers],
             "public_links": self.public_links,
             "not_internet": NOT_INTERNET,
             "private": self.exit_sources,
             "near": self.exit_exempt,
             "direct_dns": self.direct_dns,
             "excepted": self.excepted_networks,
-            "never_excepted": [*meshes, *self.remote_subnets, *map(ip_network, exit_dns)],
+            "never_excepted": reached_only_through_mesh,
             "offered": self.routed_subnets,
             "invited": self.initiating_subnets,
             "both_ways": self.two_way_subnets,

@@ -80,7 +80,15 @@ class LeaveCommands:
 
     @method_handles(REMOVAL_LOSSES)
     def list_losses(self, arguments: LossesRequest) -> Change[Losses]:
-        """List what the mesh would lose with the member `node`, or else with this node."""
+        """List what the mesh would lose in one of three cases:
+
+        - Without `node`, this node leaves.
+        - With `node` and `undo`, that member stops being an admin, and its changes of the last `undo` seconds are
+          undone. That may remove members that it has certified.
+        - With `node` alone, that member is evicted. `with_guests` also evicts the members that it has admitted.
+
+        In each case, the devices that are lost with the removed members are listed too.
+        """
         directory = self._context.directory
         authority = self._context.authority
         name = arguments.get("node")
@@ -88,14 +96,17 @@ class LeaveCommands:
             own = directory.all_members().get(directory.own)
             losses = [*_losses(directory, authority, own), *self._lost_offers()]
             removed = [own] if own else []
-            losses += name_handovers(directory, {directory.own: None})
-        elif undo := arguments.get("undo"):
+            own_removal = {directory.own: None}  # The new state of a removed member is None.
+            losses += name_handovers(directory, own_removal)
+        elif undo_seconds := arguments.get("undo"):
             losses = []
-            removed = removed_by_undo(self._context, name, undo) if authority.is_admin() else []
+            removed = removed_by_undo(self._context, name, undo_seconds) if authority.is_admin() else []
         else:
             target = _removal_target(directory, authority, name)
             losses = _losses(directory, authority, target)
-            removed = removed_with(directory, target, arguments.get("with_guests", False)) if target else []
+            with_admitted = arguments.get("with_guests", False)
+            removed = removed_with(directory, target, with_admitted) if target else []
+
         losses += device_losses(self._context.inventory, removed)
         return Change(response={"losses": [problem_row(problem) for problem in losses]})
 

@@ -21,6 +21,9 @@ MESH is the id of a mesh, or its name if only one mesh of this node has that nam
 alias or the name of a member, in this order (`index.py`).
 
 `Zone.find` looks a name up in the meshes that `zone_meshes.py` keeps. No other server is ever asked.
+
+Each result names the *apex* of its zone. `_find_in_mesh` and its helpers, such as `_with_addresses`, put `self.apex`
+(`smeg`) there only as a placeholder. `_find_by_name` and `_find_external` then replace it with the real apex.
 """
 
 from __future__ import annotations
@@ -71,6 +74,7 @@ Data = IPv4Address | IPv6Address | ServiceLocation | Texts | Target
 
 class LookupResult(Struct, frozen=True):
     apex: Name
+    """The name of the zone that contains the name."""
     exists: bool = True
     """True also for an empty non-terminal: a name without records, but with names below it."""
     records: Mapping[str, tuple[Data, ...]] = field(default_factory=dict)
@@ -110,13 +114,21 @@ class Zone(ZoneMeshes):
         return (ipv6,) if network is None else (ipv6, dotted(_reverse_ipv4_zone(network)))
 
     def _find_external(self, mesh_id: str, name: Name) -> LookupResult | None:
+        """Look up a name in an external domain that this host has accepted for a mesh. The mesh does not own the whole
+        domain, so the apex is the name of the DNS record, or the parent of a check name."""
         mesh = self.started.get(mesh_id)
-        record = self.external.find(dotted(name))
-        if mesh is not None and is_check_name(name):
-            return replace(self._with_addresses(mesh.own_addresses), apex=name[1:])
-        if mesh is None or record is None or record.is_forwarded:
+        if mesh is None:
             return None
-        return replace(self._with_addresses(mesh.addresses_of(record.target)), apex=tuple(record.base.split(".")))
+
+        if is_check_name(name):
+            parent = name[1:]
+            return replace(self._with_addresses(mesh.own_addresses), apex=parent)
+
+        record = self.external.find(dotted(name))
+        if record is None or record.is_forwarded:  # Another DNS server answers for a split DNS domain.
+            return None
+        name_without_wildcard = tuple(record.base.split("."))
+        return replace(self._with_addresses(mesh.addresses_of(record.target)), apex=name_without_wildcard)
 
     def _find_by_name(self, name: Name) -> LookupResult:
         match name:
@@ -200,54 +212,88 @@ class Zone(ZoneMeshes):
     def _service_records(
         self, mesh: NamedMesh, keys: tuple[NodeKey, ...], labels: tuple[str, str], kinds: tuple[str, ...]
     ) -> LookupResult:
-        offered = ((key, each) for key in keys for each in mesh.index.services(key))
-        services = [(key, each) for key, each in offered if (f"_{each.name}", f"_{each.protocol}") == labels]
-        if not services:
+        """The records of one service at the members `keys`. `labels` name the service, such as `("_http", "_tcp")`.
+        `kinds` are the record types to return."""
+        offers = []
+        for key in keys:
+            for service in mesh.index.services(key):
+                if (f"_{service.name}", f"_{service.protocol}") == labels:
+                    offers.append((key, service))
+        if not offers:
             return LookupResult(self.apex, exists=False)
 
         zone = (self._mesh_label(mesh), *self.apex)
-        targets = {key: (label, *zone) for key, label in mesh.index.canonical_labels(dict(services)).items()}
+        member_labels = mesh.index.canonical_labels([key for key, _ in offers])
+        host_names = {key: (label, *zone) for key, label in member_labels.items()}
+
+        locations = []
         texts = []
-        for _, service in services:
+        for key, service in offers:
+            locations.append(ServiceLocation(service.port, host_names[key]))
             strings = tuple(text.encode() for text in service.text)
             texts.append(Texts(strings or (b"",)))  # A service without texts has one empty text (RFC 6763, 6.1).
-        records: dict[str, tuple[Data, ...]] = {
-            "SRV": tuple(ServiceLocation(each.port, targets[key]) for key, each in services),
-            "TXT": tuple(dict.fromkeys(texts)),
-        }
-        additional = {target: mesh.index.members[key].address for key, target in targets.items()}
-        return LookupResult(self.apex, records={kind: records[kind] for kind in kinds}, additional=additional)
+        distinct_texts = tuple(dict.fromkeys(texts))
 
-    def _reverse_ipv6(self, name: Name) -> LookupResult | None:
-        apex = (*name[-_PREFIX_LABELS:], *_REVERSE_IPV6)
-        mesh = next((mesh for mesh in self.started.values() if reverse_zone(overlay_prefix(mesh.id)) == apex), None)
+        by_kind: dict[str, tuple[Data, ...]] = {"SRV": tuple(locations), "TXT": distinct_texts}
+        records = {kind: by_kind[kind] for kind in kinds}
+        additional = {host_name: mesh.index.members[key].address for key, host_name in host_names.items()}
+        return LookupResult(self.apex, records=records, additional=additional)
+
+    def _reverse_ipv6(self, digits: Name) -> LookupResult | None:
+        """Look up the labels before `ip6.arpa`: the hexadecimal digits of an address or a prefix, the last one first.
+        The /64 of each mesh is a zone."""
+        apex = (*digits[-_PREFIX_LABELS:], *_REVERSE_IPV6)
+        mesh = self._mesh_with_ipv6_zone(apex)
         if mesh is None:
             return None
-        if len(name) == _PREFIX_LABELS:
+
+        is_apex = len(digits) == _PREFIX_LABELS
+        if is_apex:
             return LookupResult(apex, records={"NS": (Target(self.nameserver_name),)})
-        is_hex_digits = all(len(label) == 1 and label in "0123456789abcdef" for label in name)
-        if len(name) > _ADDRESS_LABELS or not is_hex_digits:
+        is_hex_digits = all(len(label) == 1 and label in "0123456789abcdef" for label in digits)
+        if len(digits) > _ADDRESS_LABELS or not is_hex_digits:
             return LookupResult(apex, exists=False)
 
-        number = int("".join(reversed(name)), 16)
-        missing_bits = 4 * (_ADDRESS_LABELS - len(name))
-        if missing_bits:
-            # An address prefix has no records, but exists if any address begins with it.
-            addresses = (*(member.address for member in mesh.index.members.table.values()), *mesh.index.devices)
-            return LookupResult(apex, exists=any(int(each) >> missing_bits == number for each in addresses))
-        return self._ptr_record(mesh, IPv6Address(number), apex) or LookupResult(apex, exists=False)
+        number = int("".join(reversed(digits)), 16)
+        is_whole_address = len(digits) == _ADDRESS_LABELS
+        if is_whole_address:
+            return self._ptr_record(mesh, IPv6Address(number), apex) or LookupResult(apex, exists=False)
+
+        # An address prefix has no records, but exists if any address begins with it.
+        missing_bits = 4 * (_ADDRESS_LABELS - len(digits))
+        addresses = [member.address for member in mesh.index.members.table.values()]
+        addresses += mesh.index.devices
+        is_in_use = any(int(each) >> missing_bits == number for each in addresses)
+        return LookupResult(apex, exists=is_in_use)
+
+    def _mesh_with_ipv6_zone(self, apex: Name) -> NamedMesh | None:
+        for mesh in self.started.values():
+            if reverse_zone(overlay_prefix(mesh.id)) == apex:
+                return mesh
+        return None
 
     def _reverse_ipv4(self, name: Name) -> LookupResult | None:
-        """Outside the `reverse_zones`, each address in use is a zone of its own."""
+        """Look up a whole name in `in-addr.arpa`. A mesh's /16 is a zone only while this host routes it into the mesh
+        (see `reverse_zones`). Otherwise each address in use is a zone of its own."""
         apex = name[-_IPV4_ZONE_LABELS:]
+        mesh = self._mesh_with_ipv4_zone(apex)
+        if mesh is None:
+            return self._ipv4_ptr_record(self.started.values(), name, apex=name)
+
+        if name == apex:
+            return LookupResult(apex, records={"NS": (Target(self.nameserver_name),)})
+        if found := self._ipv4_ptr_record([mesh], name, apex):
+            return found
+
+        # The name of a /24 must not get NXDOMAIN, because there may be names below it (RFC 8020).
+        is_address_prefix = len(name) == len(apex) + 1
+        return LookupResult(apex, exists=is_address_prefix)
+
+    def _mesh_with_ipv4_zone(self, apex: Name) -> NamedMesh | None:
         for mesh_id, network in self._routed_ipv4.items():
             if mesh_id in self.started and _reverse_ipv4_zone(network) == apex:
-                if name == apex:
-                    return LookupResult(apex, records={"NS": (Target(self.nameserver_name),)})
-                # An address prefix must not get NXDOMAIN, because there may be names below it (RFC 8020).
-                without_records = LookupResult(apex, exists=len(name) == len(apex) + 1)
-                return self._ipv4_ptr_record([self.started[mesh_id]], name, apex) or without_records
-        return self._ipv4_ptr_record(self.started.values(), name, name)
+                return self.started[mesh_id]
+        return None
 
     def _ipv4_ptr_record(self, meshes: Iterable[NamedMesh], name: Name, apex: Name) -> LookupResult | None:
         try:

@@ -12,6 +12,9 @@
 5. `AdvertisementsChanged` gives this node's own advertisements to `smeg.local`, which signs and publishes them. It also
    has *proofs*, the certificates of the bridges on these routes, and the host `number` of this node's IPv4 address.
 
+An offer that is *impaired* stays advertised, as a last resort: an exit node that works only in part, or a subnet whose
+LAN does not answer. The published note that an offer is impaired is its *mark*.
+
 A node in several meshes has an address in each. WireGuard checks source addresses, so packets from each address have to
 take the route that an ordinary member of that mesh would take. Hence there is one table for forwarded packets, and an
 *own table* for each address, which knows only that mesh and this node's own advertisements in it.
@@ -63,6 +66,7 @@ class RoutingTable(Scheduled):
     ) -> None:
         self._own = own
         self._policy = policy
+        """The routing configuration of the whole node. `RoutedMesh.policy` is the part that applies to one mesh."""
         self._wall = wall
         self._verifier = verifier or Verifier()
         self._meshes: dict[str, RoutedMesh] = {}
@@ -71,14 +75,18 @@ class RoutingTable(Scheduled):
         self.path_vector = PathVector(own, self._originated, policy.weight)
         self.path_vector.set_chained_exit(policy.is_chained_exit)
         self._changed_meshes: set[str] = set()
+        """The meshes for which the next `act` runs `_update_mesh`."""
         self._early_reports: dict[str, m.AdvertisementsChecked] = {}
         """The Host actor's checks of offers in meshes that are not known yet. Inputs may arrive in any order."""
         self._service_verdicts: dict[str, Mapping[m.ServiceCheck, str]] = {}
+        """By mesh, the result of each health check of a service address: why it fails, or empty if it passes."""
         self._mesh_prefixes: frozenset[IPv6Network] = frozenset()
         self._expiry_at: float | None = None
         self._bridged_by_others: frozenset[tuple[str, str]] = frozenset()
 
     def handle(self, message: Message, now: float) -> list[Message]:
+        """Store an input. Of the health reports, only lost networks and service checks add to `_changed_meshes`,
+        because `_update_mesh` reads them. The others are for `_update_offers`, which every `act` runs anyway."""
         match message:
             case m.FactsChanged():
                 self._set_documents(self._mesh_to_update(message.mesh), message, now)
@@ -131,20 +139,28 @@ class RoutingTable(Scheduled):
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
+        """Take the five steps that the module's docstring lists."""
+        # Step 1: pass the usable advertisements to the tables.
         self._update_changed_meshes(schedule.now)
         self._changed_meshes = self._poll_timers(schedule)  # The next `act` updates these.
         self._bridged_by_others = bridged_by_others(self._meshes.values())
-
         self._update_own_tables()
+
+        # Old marks expire before step 3, which decides what marks to publish.
         for routed in self._meshes.values():
             routed.expire_inherited_marks(schedule)
+
+        # Steps 2 and 3. The routes are chosen first, because a chained exit node's offer needs a default route.
         rerouted = self.path_vector.recompute(schedule)
         changed_offers = self._update_offers()
         self._update_routes(rerouted | changed_offers)
+
+        # These read what `_update_routes` has just set: this node's advertisements, and the exit nodes in use.
         for routed in self._meshes.values():
             routed.update_own_routes(schedule, self._policy.shard_bits)
             routed.update_dns_fallback()
 
+        # Steps 4 and 5. The routes of all meshes go first, because an advertisement waits for its route.
         meshes = [routed for _, routed in sorted(self._meshes.items())]
         out: list[Message] = []
         for routed in meshes:
@@ -159,12 +175,16 @@ class RoutingTable(Scheduled):
         """Store what follows from a mesh's documents. The first annexes show what was advertised before a restart."""
         routed.set_documents(message)
         if routed.facts.annexes and not routed.has_restored_distances:
-            routed.has_restored_distances = True
-            own_annexes = routed.facts.annexes.get(self._own, {})
-            routed.offers.inherit(own_annexes)
-            routed.services.inherit(routed.facts)
-            routed.inherit_marks(own_annexes, now)
-            self._restore_distances(own_annexes, now)
+            routed.has_restored_distances = True  # It stands for all that is restored, not only the distances.
+            self._restore_published_state(routed, now)
+
+    def _restore_published_state(self, routed: RoutedMesh, now: float) -> None:
+        """Read back the offers, service addresses, marks and distances that this node published before its restart."""
+        own_annexes = routed.facts.annexes.get(self._own, {})
+        routed.offers.inherit(own_annexes)
+        routed.services.inherit(routed.facts)
+        routed.inherit_marks(own_annexes, now)
+        self._restore_distances(own_annexes, now)
 
     def _reconfigure(self, policy: RoutePolicy) -> None:
         # If health checks (`probed`) are only turned on now, the uplink counts as working until one fails.
@@ -256,22 +276,36 @@ class RoutingTable(Scheduled):
         routed.position = part_of(routed.received.members[self._own].address)
         self.path_vector.join(mesh, routed.position, routed.policy.bridge)
         routed.update_device_routes()
+
+        # Read which subnets other members offer only as a last resort. The IPv4 routes depend on that.
         routed.update_impaired_routers()
+        self._update_ipv4(routed, now)
 
-        subnets = routable_shares(self._policy.shares, self._health.lost)
-        routed.services.verdicts = self._service_verdicts.get(mesh, {})
-        routed.services.domain = f"{routed.name}.{self._policy.dns_zone}"
-        routed.update_ipv4(subnets, self._policy.ipv4, self._wall(), now)
+        changed = self._check_advertisements(routed, now)
 
-        policy = routed.received.resolve_exit(routed.policy)
-        routed.received.find_loops(policy, self._policy.is_chained_exit)
-        changed = routed.received.update(policy, self._mesh_prefixes, self._grant_in_own_mesh, self._wall(), now)
-
+        # Tell the path vector which exit nodes and subnet routers are impaired, so that it prefers the others.
         routed.faulty_exits.update(routed.received, routed.ipv4.addresses())
-        self.path_vector.set_impaired_exits(mesh, frozenset(routed.faulty_exits.impaired))  # They work only in part.
+        self.path_vector.set_impaired_exits(mesh, frozenset(routed.faulty_exits.impaired))
         self.path_vector.set_impaired_routers(mesh, routed.impaired_routers)
+
+        # Site routers are the other routers of this node's own subnets. They probe each other on the LAN.
         routed.update_site_routers(self._policy.offers)
         self._receive(routed, changed)
+
+    def _update_ipv4(self, routed: RoutedMesh, now: float) -> None:
+        """Update a mesh's IPv4 addresses, and the IPv4 subnets and service addresses that this node offers there."""
+        without_host_route = self._health.lost
+        subnets = routable_shares(self._policy.shares, without_host_route)
+        routed.services.verdicts = self._service_verdicts.get(routed.id, {})
+        routed.services.domain = f"{routed.name}.{self._policy.dns_zone}"
+        routed.update_ipv4(subnets, needed=self._policy.ipv4, wall=self._wall(), now=now)
+
+    def _check_advertisements(self, routed: RoutedMesh, now: float) -> Mapping[NodeKey, Advertisements]:
+        """Check the members' advertisements again. Returns the usable ones of each member whose set has changed."""
+        received = routed.received
+        policy_with_exit_id = received.resolve_exit(routed.policy)  # The configuration may give the exit node's name.
+        received.find_loops(policy_with_exit_id, self._policy.is_chained_exit)  # `update` ignores those that loop.
+        return received.update(policy_with_exit_id, self._mesh_prefixes, self._grant_in_own_mesh, self._wall(), now)
 
     def _suspend(self, routed: RoutedMesh) -> None:
         """Route nothing into a mesh in which this node's access has ended, so that other bridges take over."""
@@ -336,27 +370,21 @@ class RoutingTable(Scheduled):
         if not routed.is_routing:
             return []
 
-        unsent: set[IPv6Network] = set()
-        for each in self._meshes.values():
-            unsent |= each.unsent_routes & routed.unpublished
-        waiting_for_routes = unsent & routed.advertisements.keys()
-        ready = [prefix for prefix in routed.unpublished if prefix not in waiting_for_routes]
+        ready = self._prefixes_ready_to_publish(routed)
+        # `must_publish` is set when another part of the message has changed, such as a certificate or an IPv4 subnet.
         if not ready and not routed.must_publish:
             return []
         if not self._poll_may_publish(routed, schedule):
             return []
 
         advertisements = routed.publish(ready)
-        # `ipv4_for_all` asks every member to have an IPv4 address. They keep theirs while a shared subnet is withheld.
-        # The provider of a service address asks too, because members with 1.8.0 do not know that setting.
-        withholds_subnet = routed.ipv4.shares != routed.ipv4.offered
         message = m.AdvertisementsChanged(
             mesh=routed.id,
             advertisements=advertisements,
             foreign_proofs=hop_proofs(self._own, routed.id, advertisements.values(), self._meshes),
             number=routed.ipv4.number,
             shares=routed.ipv4.offered,
-            ipv4_for_all=self._policy.ipv4_for_all or withholds_subnet or routed.services.is_provider,
+            ipv4_for_all=self._asks_all_for_ipv4(routed),
             chain=routed.chain,
             withheld=routed.withheld,
             held_for=routed.ipv4.seniority,  # The ages of its contested IPv4 addresses, which decide conflicts.
@@ -364,6 +392,27 @@ class RoutingTable(Scheduled):
             lan_addresses=routed.lans.addresses,
         )
         return [message]
+
+    def _prefixes_ready_to_publish(self, routed: RoutedMesh) -> list[IPv6Network]:
+        """The prefixes whose advertisements have changed, except those whose routes some interface has not got yet."""
+        changed = routed.unpublished
+        with_unsent_route: set[IPv6Network] = set()
+        for each in self._meshes.values():
+            with_unsent_route |= each.unsent_routes & changed
+
+        # A withdrawn prefix is not among the `advertisements`, so it never waits.
+        waiting = with_unsent_route & routed.advertisements.keys()
+        return [prefix for prefix in changed if prefix not in waiting]
+
+    def _asks_all_for_ipv4(self, routed: RoutedMesh) -> bool:
+        """Whether this node asks every member of a mesh to have an IPv4 address."""
+        if self._policy.ipv4_for_all:
+            return True
+        withholds_subnet = routed.ipv4.shares != routed.ipv4.offered
+        if withholds_subnet:  # The members are to keep their addresses until the subnet is back.
+            return True
+        # Members with 1.8.0 do not know service addresses, so the provider of one has to ask them.
+        return routed.services.is_provider
 
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
         return {mesh: self._problems_in(mesh) for mesh in self._meshes}
@@ -388,6 +437,8 @@ class RoutingTable(Scheduled):
         """A problem for each configured offer that this node's certificate in a mesh does not allow."""
         own = routed.received.members.get(self._own)
         own_name = own.record.name if own is not None else "NODE"
+
+        # `may_offer` takes an IPv4 subnet as an IPv4-mapped prefix. The problem shows it as IPv4 again.
         forbidden = sorted(routed.forbidden_by_certificate)
         forbidden += [mapped(network) for network in sorted(routed.ipv4.refused)]
 

@@ -21,7 +21,9 @@ class UnusableNextHops:
 
     @property
     def keys(self) -> frozenset[NodeKey]:
-        return (self._liveness.pruned | self._shut_down) if self._shut_down else self._liveness.pruned
+        if not self._shut_down:
+            return self._liveness.pruned  # The union would be an equal copy.
+        return self._liveness.pruned | self._shut_down
 
     def set_liveness(self, liveness: m.LivenessChanged) -> None:
         self._liveness = liveness

@@ -88,10 +88,12 @@ def setup(
 
     cli = CliSettings(socket)
     url = service_url(url)
-    converged = cli.ask(CONVERGE({"mesh": mesh or only_mesh(cli)}))
+    # Only the mesh's id is needed from this response. `mesh` may be its name.
+    convergence = cli.ask(CONVERGE({"mesh": mesh or only_mesh(cli)}))
+    mesh_id = convergence["mesh"]["id"]
     settings = Settings(
         url=url,
-        mesh=converged["mesh"]["id"],
+        mesh=mesh_id,
         socket=str(cli.control_socket.absolute()),
         issuer=issuer.strip(),
         client_id=client_id.strip(),

@@ -71,8 +71,11 @@ def list_people(ask: Ask, mesh: str) -> People:
     def row(id_: str, name: str) -> PersonRow:
         present = [machine for machine in machines[id_] if not has_departed(machine)]
         held: list[OwnedMachine | OwnedToken] = [*present, *tokens[id_]]
-        # An extension skips invitations, so an unused one would hide the new expiry of her machines.
-        expiries = [each.get("ends") for each in present or held]
+
+        # Invitations count only for a person without machines. `extend_access` does not extend an invitation, so an
+        # unused one would remain the next expiry, and hide the new one of the machines.
+        expiring = present if present else tokens[id_]
+        expiries = [each.get("ends") for each in expiring]
         return {
             "id": id_,
             "name": name,
@@ -124,6 +127,7 @@ def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int, *, from_
         hint = "extend the access again after the machine has joined"
         result["warnings"].append(problem_row(Problem("invitation-not-extended", message, hint)))
     if result["extended"] and access.id.startswith(SIGNED_IN):
+        # The sign-on service shortens a person's access when it refuses them. A past refusal is not applied again.
         message = "this person signs in: a new refusal shortens this access, but an earlier one does not"
         result["warnings"].append(problem_row(Problem("may-sign-in", message, "see `smeg-sso status` on its host")))
     return {**result, "changed": bool(result["extended"])}

@@ -218,8 +218,13 @@ def _check_endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
     lan_only_warnings = facts.daemon.lan_only_warnings if facts.daemon is not None else ()
     for message, hint in lan_only_warnings:
         yield Finding("endpoint", State.WARNING, message, hint)
-    if config.is_client or config.public_endpoint or (lan_only_warnings and facts.addresses):
+
+    publishes_own_addresses = not config.is_client and not config.public_endpoint
+    if not publishes_own_addresses:
         return
+    if lan_only_warnings and facts.addresses:  # The warnings above already say how far these addresses reach.
+        return
+
     if not facts.addresses:
         yield Finding("endpoint", State.WRONG, "this host has no address that other members can reach",
                       "connect it to a network, or set publicEndpoint")  # fmt: skip

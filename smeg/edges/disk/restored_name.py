@@ -20,7 +20,11 @@ FILE = RESTORED_NAME.name
 
 def write_restored_name(folder: Path, name: str) -> None:
     """Raises `LocalError` (`store-failed`)."""
-    if name and name != defaults(socket.gethostname(), root=True, environ=os.environ).name:
+    if not name:
+        return
+    # The default name comes from the host name alone. `root` and `environ` only choose the default folders.
+    default_name = defaults(socket.gethostname(), root=True, environ=os.environ).name
+    if name != default_name:
         save(folder, RESTORED_NAME, _parse, f"{name}\n".encode())
 
 

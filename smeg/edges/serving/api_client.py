@@ -54,8 +54,11 @@ class ApiClient:
         """Read the API token, if the listener is root or the token file's owner. Any user can bind a free port."""
         if (listener := _listening_uid(self.port)) is None:
             raise LocalError("api-not-running", f"smeg-api does not listen on {_LOOPBACK}:{self.port}", _START_HINT)
+
+        # Refuse a symbolic link, and do not wait for a writer if the path is a FIFO.
+        flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
         try:
-            with open(os.open(self.token_file, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as file:
+            with open(os.open(self.token_file, flags), "rb") as file:
                 owner = os.fstat(file.fileno()).st_uid
                 token = file.read(1024)
         except OSError as error:

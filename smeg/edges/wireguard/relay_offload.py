@@ -2,6 +2,9 @@
 
 Packets that no rule forwards reach the daemon's raw sockets, and are relayed in userspace. That also covers a table
 deleted by another process. The table is restored when the next session starts, within two minutes.
+
+A *proxy* is a local UDP endpoint on loopback through which WireGuard reaches a member over TCP. A relayed flow may come
+from one, or lead to one.
 """
 
 from __future__ import annotations
@@ -57,17 +60,17 @@ class RelayOffload:
         self.problem = None
         try:
             with closing(RouteSocket()) as ip:
-                routes, links = _routes(flows, ip)
+                routes, ingress_links = _routes(flows, ip)
         except LocalError as error:
             self.problem = SLOW_RELAY.caused_by(error.problem, _SLOW_MESSAGE) if flows else None
             routes = {}
-            links = set()
+            ingress_links = set()
         if not routes:
             self.close()
             return frozenset()
 
-        real_links = {link for link in links if link.index != LOOPBACK_INDEX}
-        uses_gro = {link: link in real_links and may_coalesce(link.name, self._socket_uses_gro) for link in links}
+        # The rules see only the first header of a batch that GRO has coalesced, so links with GRO need stricter ones.
+        uses_gro = {link: self._uses_gro(link) for link in ingress_links}
         wanted = relay_rules.build_ruleset(self._port, routes, uses_gro)
         if self._nft_is_old:
             wanted = relay_rules.for_old_nft(wanted)
@@ -79,6 +82,12 @@ class RelayOffload:
             self.close()
             return frozenset()
         return frozenset(routes)
+
+    def _uses_gro(self, link: Link) -> bool:
+        """Whether GRO (generic receive offload) may coalesce the packets that arrive on this link."""
+        if link.index == LOOPBACK_INDEX:
+            return False
+        return may_coalesce(link.name, self._socket_uses_gro)
 
     def _write(self, wanted: Ruleset) -> str:
         """Update the table incrementally if possible, or else replace it. Returns nft's error, or an empty string."""
@@ -132,42 +141,65 @@ def loopback_accepts_relayed() -> bool:
 
 def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route], set[Link]]:
     """The egress route of each flow that can be offloaded, and the set of their ingress links."""
-    link_at = cache(ip.link_at)
-    local_address_for = {flow.to: flow.local for flow in flows}
+    lookup = _RouteLookup(flows, ip)
+    routes: dict[Flow, Route] = {}
+    ingress_links: set[Link] = set()
+    for flow in flows:
+        route = lookup.route_to_proxy() if flow.is_to_proxy else lookup.route_to(flow.to)
+        changes_ip_version = (":" in flow.source.host) != (":" in flow.to.host)
+        if route is None or changes_ip_version:
+            continue
 
-    @cache
-    def route_to(to: Endpoint) -> Route | None:
+        ingress_link = lookup.ingress_link(flow.source)
+        if ingress_link is not None:
+            routes[flow] = route
+            ingress_links.add(ingress_link)
+    return routes, ingress_links
+
+
+class _RouteLookup:
+    """Asks the kernel for the routes and links of one set of flows. Each route and link is looked up only once."""
+
+    def __init__(self, flows: Collection[Flow], ip: RouteSocket) -> None:
+        self._ip = ip
+        self._link_at = cache(ip.link_at)
+        self._local_addresses = {flow.to: flow.local for flow in flows}
+        """By destination, the address of this host from which to send. If it is empty, the kernel chooses."""
+        self._routes: dict[Endpoint, Route | None] = {}
+
+    def ingress_link(self, sender: Endpoint) -> Link | None:
+        """The link on which a sender's packets are expected. This assumes symmetric routing: it is the link of the
+        route back to the sender. Packets that arrive on an unexpected link are relayed by the daemon."""
+        is_proxy = sender.host == LOCALHOST
+        if is_proxy:
+            return self._link_at(LOOPBACK_INDEX)
+        route_back = self.route_to(sender)
+        return route_back.link if route_back else None
+
+    def route_to_proxy(self) -> Route:
+        link = self._link_at(LOOPBACK_INDEX)
+        return Route(link, neighbour=ip_address(LOCALHOST), source=ip_address(LOCALHOST), mtu=link.mtu)
+
+    def route_to(self, to: Endpoint) -> Route | None:
         """None if WireGuard's packets do not leave this host directly, for example if the route leads into a mesh."""
+        if to not in self._routes:
+            self._routes[to] = self._find_route(to)
+        return self._routes[to]
+
+    def _find_route(self, to: Endpoint) -> Route | None:
+        wanted_local = self._local_addresses.get(to)
         try:
-            local = source_address(to, local_address_for[to]) if local_address_for.get(to) else None
-            hop = ip.next_hop(ip_address(to.host), local)
+            local = source_address(to, wanted_local) if wanted_local else None
+            hop = self._ip.next_hop(ip_address(to.host), local)
             source = local or source_address(to)
             if hop is None or source is None:
                 return None
-            link = link_at(hop.index)
+            link = self._link_at(hop.index)
         except (LocalError, ValueError):  # There is no route, or `to` is not a literal address.
             return None
+
         is_underlay = link.name != "lo" and not link.name.startswith(MESH_PREFIX)
         if not is_underlay or not link.name.isprintable():  # A rule cannot contain an unprintable name.
             return None
         mtu = min(hop.mtu, link.mtu) if hop.mtu else link.mtu
         return Route(link, hop.neighbour, source, mtu)
-
-    def route_to_proxy() -> Route:
-        link = link_at(LOOPBACK_INDEX)
-        return Route(link, neighbour=ip_address(LOCALHOST), source=ip_address(LOCALHOST), mtu=link.mtu)
-
-    routes: dict[Flow, Route] = {}
-    links: set[Link] = set()
-    for flow in flows:
-        forward = route_to_proxy() if flow.is_to_proxy else route_to(flow.to)
-        changes_ip_version = (":" in flow.source.host) != (":" in flow.to.host)
-        if forward is None or changes_ip_version:
-            continue
-        if flow.source.host == LOCALHOST:  # The proxy for WireGuard over TCP.
-            links.add(link_at(LOOPBACK_INDEX))
-            routes[flow] = forward
-        elif reverse := route_to(flow.source):
-            links.add(reverse.link)
-            routes[flow] = forward
-    return routes, links
