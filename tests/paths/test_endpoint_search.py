@@ -300,3 +300,20 @@ def test_the_two_ends_repeat_a_relayed_handshake_at_different_times(is_restarted
         return searches.next_poll()
 
     assert next_attempt(OWN, PEER) < next_attempt(PEER, OWN)
+
+
+def test_a_tunnel_without_an_endpoint_is_suspected_in_time_if_its_first_poll_shows_packets() -> None:
+    """A member behind another NAT may publish only this host's own address. Then no handshake begins a search."""
+    searches = EndpointSearches(OWN, TimeoutMargin())
+    stats = {PEER: PeerStats(None, None, 0, 0)}
+    searches.update(stats, 0.0, used={PEER})
+    assert searches.is_busy, "no packet wakes the actor, so only these searches ask for a poll"
+    searches.update(stats, TUNNEL_SUSPECTED_AFTER)
+    assert PEER in searches.due(TUNNEL_SUSPECTED_AFTER)
+
+
+def test_a_tunnel_that_has_a_session_at_its_first_poll_is_not_suspected() -> None:
+    searches = EndpointSearches(OWN, TimeoutMargin())
+    searches.update({PEER: PeerStats(ENDPOINTS[0], 0.0, 1000, 1000)}, 0.0, used={PEER})
+    searches.update({PEER: PeerStats(ENDPOINTS[0], TUNNEL_SUSPECTED_AFTER, 1000, 1000)}, TUNNEL_SUSPECTED_AFTER)
+    assert not searches.pending

@@ -262,10 +262,11 @@ class EndpointSearches:
         for key, tunnel in stats.items():
             last = self._last_stats.get(key)
             extra_keepalives = keepalives.get(key, 0) if keepalives else 0
-            has_sent = last is not None and (key in used or self._has_sent_data(key, tunnel, last, extra_keepalives))
+            has_sent = key in used or (last is not None and self._has_sent_data(key, tunnel, last, extra_keepalives))
             if has_sent and not is_quiet:
                 self._busy_poll_at = now + BUSY_POLL
-            if last is None or tunnel.has_answered(last.received):
+            has_answered = has_session(tunnel) if last is None else tunnel.has_answered(last.received)
+            if has_answered:
                 self._unanswered_since.pop(key, None)
             elif has_sent:
                 self._unanswered_since.setdefault(key, now)
