@@ -28,7 +28,7 @@ class Overlay:
         return socket.create_connection((to.host, to.port), seconds)
 
     def test_tunnel(self, address: str, seconds: float, source: str = "::") -> float | None:
-        """The RTT of a ping that the access rules always allow, or None."""
+        """The seconds until the reply to a ping that the access rules always allow, or None."""
         if not self.proxy_socket:
             return ping_once(address, seconds, source)
         with suppress(OSError):

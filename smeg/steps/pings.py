@@ -145,7 +145,7 @@ def parse_ping_summary(output: str) -> PingSummary:
 
 
 def ping_all(addresses: Mapping[str, str], timeout: float, source: str = "::", ask: Ask | None = None) -> list[str]:
-    """Ping each value of `addresses` once, in parallel. Returns the keys of those that replied."""
+    """Ping each value of `addresses`, in parallel. Returns the keys of those that replied."""
     overlay = Overlay(ask)
     with ThreadPoolExecutor(MAX_PINGED) as pool:
         times = pool.map(lambda address: overlay.test_tunnel(address, timeout, source), addresses.values())

@@ -35,6 +35,8 @@ SO_TIMESTAMPNS = 35
 """From asm-generic/socket.h: the kernel adds the time of arrival to each reply."""
 _MAX_PACKET = 9000
 _MAX_REPLIES_PER_READ = 256
+_RESEND_AFTER = 1.0
+"""Seconds without a reply after which `ping_once` sends its request again."""
 
 
 class Echo:
@@ -77,17 +79,19 @@ class Echo:
 
 
 def ping_once(address: str, seconds: float, source: str = "::") -> float | None:
-    """Ping once, and return the RTT in seconds. None after a timeout, or if this user may not send echo requests."""
+    """Ping until one reply arrives, and return the seconds that it took. None after a timeout, or if this user may not
+    send echo requests. The request is repeated, because a tunnel drops its queued packets when it changes its path."""
     with closing(Echo(address, source)) as echo:
         started = time.monotonic()
         if not echo.send():
             return None
         deadline = started + seconds
-        while echo.socket is not None:
-            left = deadline - time.monotonic()
-            if left <= 0:
-                break
-            if is_readable(echo.socket, left) and echo.poll_reply():
+        resend_at = started + _RESEND_AFTER
+        while echo.socket is not None and (now := time.monotonic()) < deadline:
+            if now >= resend_at:
+                echo.send()
+                resend_at = now + _RESEND_AFTER
+            if is_readable(echo.socket, min(resend_at, deadline) - now) and echo.poll_reply():
                 return time.monotonic() - started
     return None
 
