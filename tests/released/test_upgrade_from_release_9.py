@@ -29,6 +29,11 @@ SERVICE_PORT = 8000
 MAX_LOST_BY_RELAY_CHANGES = 20
 """A client may change its relay when either of them restarts, and each change needs a new handshake. These pings take
 2 s, whereas WireGuard by itself would repeat a handshake only after 5 s."""
+MAX_LOST_BY_REKEYING = 2
+"""When `nas` falls silent, members test the peers with handshakes that they never complete. At its next rekeying, a
+tested peer's WireGuard then drops the packets in flight (see `smeg/paths/evidence/initiation.py`)."""
+MIN_REKEY_INTERVAL = 119
+"""WireGuard rekeys after 120 s, and `wg` shows whole seconds. A handshake that comes sooner excuses no loss."""
 OUTAGE = "nas in home is offline (seen from laptop)"
 RECOVERY = "nas in home is back online (seen from laptop)"
 
@@ -42,6 +47,13 @@ def get(node, address, port=80):
 def start_web_server(node):
     (node.host.folder / "index.html").write_text(node.name)
     return node.host.start([sys.executable, "-IS", "-m", "http.server", "--bind", "0.0.0.0", str(SERVICE_PORT)])
+
+
+def latest_handshake(node, other):
+    """The Unix time of the latest handshake between the two, or 0."""
+    key = other.host.run(["wg", "show", f"smeg-{MESH}", "public-key"]).stdout.strip()
+    lines = node.host.run(["wg", "show", f"smeg-{MESH}", "latest-handshakes"]).stdout.splitlines()
+    return int(dict(line.split() for line in lines).get(key, 0))
 
 
 class Mesh:
@@ -68,6 +80,7 @@ class Mesh:
         self.laptop.host.run([*release, "smeg-cli", "exit", "use", "hub"])
         self._flows = self._start_pings()
         """The pings by their sender, their receiver and its address. The receiver is None for the internet."""
+        self._handshakes = self._latest_handshakes()
 
     def _start_pings(self):
         flows = [(self.laptop, None, address) for address in NOT_EXCEPTED]
@@ -82,16 +95,25 @@ class Mesh:
         pings.wait_for_answers(1)
         return pings
 
+    def _latest_handshakes(self):
+        """The Unix time of the latest handshake in the tunnel of each flow."""
+        return {flow: latest_handshake(flow[0], flow[1] or self.hub) for flow in self._flows}
+
     def check_lost_pings(self, step):
-        """Check the pings since the last call. Only a few relayed ones may be lost."""
+        """Check the pings since the last call. A few may be lost, but only if they are relayed or at a rekeying."""
+        # This is read first, because a rekeying during this check may cost a ping of the next step.
+        before, self._handshakes = self._handshakes, self._latest_handshakes()
         for pings in self._flows.values():
             pings.wait_for_answers(2)
         lost = {flow: pings.unanswered() for flow, pings in self._flows.items()}
+        after = self._latest_handshakes()
         print(f"\n{step}: lost pings: {[len(numbers) for numbers in lost.values()]}")
         for flow, numbers in lost.items():
             sender, receiver, address = flow
             is_relayed = (sender, receiver) == (self.laptop, self.desktop)
             allowed = MAX_LOST_BY_RELAY_CHANGES if is_relayed else 0
+            if after[flow] - before[flow] >= MIN_REKEY_INTERVAL:
+                allowed += MAX_LOST_BY_REKEYING
             assert len(numbers) <= allowed, f"{step}: {sender.name} to {address}"
             if numbers:  # The next step must not count these again.
                 self._flows[flow].stop()
