@@ -1,4 +1,4 @@
-"""Warns about access rules, tags and DNS records that refer to members which an admin removes.
+"""Warns about access rules, tags, DNS records and services that refer to members which an admin removes.
 
 These references are bound to keys, not names, so they do not carry over to a rebuilt machine with the same name.
 """
@@ -19,6 +19,7 @@ from smeg.model.devices.device_list import Device
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name
 from smeg.model.settings.owners import without_owner
+from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.rules.absent_hosts import expired_hosts
 from smeg.rules.entities import Kind, known_entities
 from smeg.rules.rebinding import command_to_rebind, stale_names
@@ -33,6 +34,7 @@ def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Membe
         return []
     references = _StaleReferences(directory, removed)
     found = [*references.rules(directory.facts.at(wall)), *references.tags(), *references.dns_records()]
+    found += references.services()
     found += name_handovers(directory, dict.fromkeys(member.key for member in removed))
     return list(map(problem_row, found[:MAX_WARNINGS]))
 
@@ -107,6 +109,36 @@ class _StaleReferences:
                 remove = shlex.join(("smeg-cli", "name", "remove", self._mesh, name))
                 hint = f"remove it with `{remove}`; or, once a replacement has joined, run {command} here"
             yield Problem("stale-name", f"the {kind} {name} still points to the old {old[0]}", hint)
+
+    def services(self) -> Iterator[Problem]:
+        for service in self._settings.service_addresses.values():
+            old = [self._name_of(key) for key in service.providers if key in self._removed]
+            if not old:
+                continue
+
+            # `name add` refuses a provider that was removed earlier.
+            known = [key for key in service.providers if key in self._removed or key in self._directory.with_hidden]
+            has_others = len(known) > len(old)
+            command = f"`{self._command_to_redefine(service, known)}`"
+            if all(each in self._staying for each in old):
+                hint = f"to let the new {old[0]} serve it, run {command} here"
+            elif has_others:
+                hint = f"once a replacement has joined, run {command} here; or run it now without {', '.join(old)}"
+            else:
+                remove = shlex.join(("smeg-cli", "name", "remove", self._mesh, service.name))
+                hint = f"remove it with `{remove}`; or, once a replacement has joined, run {command} here"
+            role = "its only provider" if len(known) == 1 else "a provider"
+            yield Problem("stale-name", f"the service {service.name} still has the old {old[0]} as {role}", hint)
+
+    def _command_to_redefine(self, service: ServiceAddress, providers: Sequence[NodeKey]) -> str:
+        words = ["smeg-cli", "name", "add", self._mesh, service.name]
+        for key in providers:
+            words += ["--served-by", self._name_of(key)]
+        for port in service.port_texts:
+            words += ["--port", port]
+        if service.check_path:
+            words += ["--check", service.check_path]
+        return shlex.join((*words, "--replace"))
 
     def _command_to_replace(self, record: DnsRecord, name: str) -> str:
         first, *others = (each.text(self._name_of) for each in record.servers)

@@ -334,3 +334,22 @@ def test_a_userspace_member_is_refused(world: AdminsWorld, monkeypatch) -> None:
     monkeypatch.setattr(service_definitions, "published_ports", lambda *_: [80])
     problem = refusal(world.hosts[0], "add-service-address", name="shop", providers=["host2"], ports=["80"])
     assert "userspace networking" in problem.message
+
+
+def test_an_eviction_names_the_services_of_the_machine() -> None:
+    world = AdminsWorld(16, hosts=4, admins=1)
+    admin, first, second, other = world.hosts
+    serve(admin, "wiki", first.name, second.name, ports=["8080", "7000/udp"], check="/up?a&b")
+    options = "--port 8080 --port 7000/udp --check '/up?a&b' --replace"
+    assert admin.do("evict", node=other.name)["warnings"] == []
+
+    (warning,) = admin.do("evict", node=first.name)["warnings"]
+    assert warning["message"] == "the service wiki still has the old host2 as a provider"
+    assert f"`smeg-cli name add demo wiki --served-by host2 --served-by host3 {options}`" in warning["hint"]
+    assert "name remove" not in warning["hint"]
+    world.run(3.0)
+
+    (warning,) = admin.do("evict", node=second.name)["warnings"]
+    assert warning["message"] == "the service wiki still has the old host3 as its only provider"
+    assert f"`smeg-cli name add demo wiki --served-by host3 {options}`" in warning["hint"]
+    assert "`smeg-cli name remove demo wiki`" in warning["hint"]
