@@ -176,6 +176,9 @@ class DnsRecordCommands:
             if len(with_new.external_domains()) > MAX_DOMAINS:
                 raise _too_many(f"a mesh can use at most {MAX_DOMAINS} custom domains")
         elif current[record.key] != record and not may_replace:
+            if record.key in self._directory.facts.settings.service_addresses:
+                hint = "choose another name; or add --replace, which ends its failover"
+                raise LocalError("name-taken", f"{self._full_name(record.key)} is already a service", hint)
             message = f"{self._full_name(record.key)} already has another target"
             raise LocalError("name-taken", message, "to change its target, add --replace")
 

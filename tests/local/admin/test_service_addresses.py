@@ -353,3 +353,9 @@ def test_an_eviction_names_the_services_of_the_machine() -> None:
     assert warning["message"] == "the service wiki still has the old host3 as its only provider"
     assert f"`smeg-cli name add demo wiki --served-by host3 {options}`" in warning["hint"]
     assert "`smeg-cli name remove demo wiki`" in warning["hint"]
+
+
+def test_a_record_in_place_of_a_service_is_refused_with_what_it_would_end(world: AdminsWorld) -> None:
+    problem = refusal(world.hosts[0], "add-name", name="wiki", target="host3")
+    assert (problem.code, problem.message) == ("name-taken", "wiki.demo.smeg is already a service")
+    assert "--replace, which ends its failover" in problem.hint
