@@ -183,3 +183,11 @@ def test_an_answer_is_shown_whatever_fields_it_lacks(result: dict[str, Any]) -> 
     ):
         with redirect_stdout(StringIO()), redirect_stderr(StringIO()):
             view(result)
+
+
+@pytest.mark.slow
+def test_the_expiry_of_a_device_outlasts_its_counters_on_a_narrow_terminal(daemon: CannedDaemon) -> None:
+    device = {"name": "priya-phone", "ipv4": "10.227.241.98", "via": "server", "owner": "priya", "connected": True}
+    daemon.answers["list-devices"] = {"devices": [{**device, "expires": 4_000_000_000, "received": 2560, "sent": 2460}]}
+    assert "SENT" in on_terminal(daemon, "device list paris", 200)
+    assert "EXPIRES" in on_terminal(daemon, "device list paris", 80)

@@ -297,7 +297,7 @@ def _show_devices(result: DeviceList) -> None:
     for title, field in _OPTIONAL_COLUMNS.items():
         if not any(row.get(field) for row in rows):
             del columns[title]
-    show_rows(rows, columns, optional=("ADDRESS", "EXPIRES", "TAGS", "EXIT"))
+    show_rows(rows, columns, optional=("ADDRESS", "SENT", "RECEIVED", "EXPIRES", "TAGS", "EXIT"))
 
     for row in rows:
         for reason in row.get("outdated", ()):
