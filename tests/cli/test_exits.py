@@ -181,3 +181,12 @@ def test_use_says_why_an_exit_has_withdrawn(daemon: CannedDaemon) -> None:
     prepare(daemon, withheld=[{"name": "bern", "node": "b" * 52, "state": "alive", "reason": "nftables is missing"}])
     done = run(daemon, "exit", "use", "bern")
     assert (done.exit_code, "nftables is missing" in done.stderr, changes(daemon)) == (1, True, [])
+
+
+@pytest.mark.parametrize("uses", [True, False])
+def test_a_machine_without_a_mesh_is_not_told_to_set_up_an_exit_node(daemon: CannedDaemon, uses: bool) -> None:
+    prepare(daemon, uses=uses, exits=[], withheld=[], meshes=[])
+    said = run(daemon, "exit", "list").stderr
+    assert "not in a mesh" in said
+    assert "exit offer" not in said
+    assert ("`smeg-cli exit off`" in said) is uses

@@ -56,6 +56,11 @@ def _show_exits(result: ExitList) -> None:
     lines += [line(row, f"not available: {row['reason']}") for row in result["withheld"]]
     if lines:
         show_table(("EXIT", "MESH", "STATE", "USE", "REMARK"), sorted(lines), optional=("MESH",))
+    elif not result["meshes"]:
+        report("note", "this node is not in a mesh, so it has no exit node")
+        if result["uses"]:
+            rejoin = "or join a mesh with `smeg-cli up CODE`"
+            report("hint", f"it is still set to use one; to use the internet directly, run `{_UNDO_USE}`; {rejoin}")
     else:
         report("note", "no other member is an exit node; to set one up, run `smeg-cli exit offer` on that machine")
 
