@@ -277,7 +277,7 @@ def test_given_names_and_a_new_name_are_found(office: Machines) -> None:
     with reading(office, "dns#Add a DNS record or rename a machine") as reader:
         reader.paste("server", "desktop")
         reader.check("server", "berlin")
-    names = [f"{name}.home.smeg" for name in ("wiki", "printer", "berlin")]
+    names = [f"{name}.home.smeg" for name in ("shop", "printer", "berlin")]
     wait_for("the names answer", lambda: all(office.pings("server", name) for name in names), 15)
 
 
