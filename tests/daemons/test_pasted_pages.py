@@ -259,7 +259,7 @@ def test_the_internet_is_reached_through_an_exit(world: World, pair: Machines) -
         use_resolver(pair[name], "198.51.100.1")
     pair["server"].run(["ip", "route", "add", "default", "via", "198.51.100.1"])
     with reading(pair, "exit-nodes#Set up an exit node") as reader:
-        reader.paste("server", "desktop")
+        reader.paste("server", "server", "desktop")
         reader.check("desktop", "in use")
         assert pair.pings("desktop", "198.51.100.1")
         reader.paste("desktop")
