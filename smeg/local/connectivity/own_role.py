@@ -7,7 +7,7 @@ row applies:
 | `role` is `client` or `metered` | client | no endpoints, and that reason |
 | `role` is `peer`, or dial-back tests succeed (`reachability.py`) | peer | endpoints |
 | it serves devices, or forwards packets | peer | endpoints, and `diallable=False` if the tests fail |
-| it is a fallback peer, because no peer is alive | peer | the same |
+| it is a fallback peer, because no peer is alive | peer | endpoints, and `diallable=False` |
 | otherwise | client | endpoints for later tests, and the failed protocols or `untested` |
 
 A node counts as diallable until tests fail, unless it has joined from behind NAT (`joined_at`).
@@ -126,8 +126,10 @@ class OwnRole(Behaviour):
         outcome = self._reachability.outcome
         if self._settings.role is RoleSetting.PEER or outcome is Outcome.DIALLABLE:
             return contents
-        stays_peer = self._reason_to_stay_peer() is not None or self._reachability.is_fallback_peer
-        if stays_peer and outcome is Outcome.UNTESTED:
+        is_fallback_peer = self._reachability.is_fallback_peer
+        stays_peer = self._reason_to_stay_peer() is not None or is_fallback_peer
+        # A fallback peer may wait long for a test. If it counted as diallable, `status` would not report its isolation.
+        if stays_peer and outcome is Outcome.UNTESTED and not is_fallback_peer:
             return contents
         contents = replace(contents, keepalive=self._settings.keepalive)
         return replace(contents, diallable=False) if stays_peer else replace(contents, client=outcome.value)

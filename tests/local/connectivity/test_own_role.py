@@ -9,10 +9,12 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.local.connectivity.own_role import OwnRole
+from smeg.local.connectivity.reachability import FALLBACK_AFTER
 from smeg.local.record import OwnRecordWriter
 from smeg.model.devices.device_list import Device
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.replacing import replace
+from smeg.schedule import act_until_settled
 from tests.helpers.builders import MadeMesh, NodeStore, record_of
 from tests.local.worlds import context_of
 
@@ -157,3 +159,17 @@ def test_a_newcomer_that_restarts_before_its_test_stays_a_client_unless_it_has_a
     assert Resumed(AUTO, earlier).next_record().client == "untested"
     contents = Resumed(AUTO, earlier, (PHONE,)).next_record()
     assert (contents.client, contents.diallable) == ("", True)
+
+
+@pytest.mark.parametrize(("statics", "reason_after_restart"), [((), "tcp+udp"), ((PHONE,), "")])
+def test_an_untested_fallback_peer_is_undiallable_also_after_a_restart(
+    statics: tuple[Device, ...], reason_after_restart: str
+) -> None:
+    node = Resumed(AUTO, OwnRecord("own", (HERE,), client="untested"), statics)
+    node.role.update(m.MembersChanged(MESH.id, STORE.members), 0.0)
+    act_until_settled(node.role.act, FALLBACK_AFTER)
+    contents = node.next_record()
+    assert (contents.client, contents.diallable, contents.keepalive) == ("", False, 25)
+
+    restarted = Resumed(AUTO, contents, statics).next_record()
+    assert (restarted.client, restarted.diallable) == (reason_after_restart, not statics)
