@@ -90,6 +90,9 @@ class HandshakeStarter:
 
         for member, key in tunnels.items():
             if member not in after:
+                if self._is_dialled_by_client(member, stats.get(key)):
+                    self._searches.forget([key])
+                    continue
                 self._move_off_relay(key, stats.get(key), before[member], now)
                 is_unproven = member in planner.view.direct_candidates and member not in planner.view.agreed_hops
                 if is_unproven:
@@ -106,6 +109,17 @@ class HandshakeStarter:
         if has_session(tunnel) or key in self._searches.pending:
             self._moved.add(key)
         self._searches.forget([key])
+
+    def _is_dialled_by_client(self, member: NodeKey, tunnel: PeerStats | None) -> bool:
+        """Whether a client has moved to this peer first, and their handshake may lack only its last packet. A reset
+        would discard the session that the client already uses, and this end has no endpoint to start another."""
+        view = self._planner.view
+        client = view.members[member]
+        may_dial = bool(client.direct_endpoints) or member in view.direct_candidates
+        if view.is_client or view.members.is_peer(member) or may_dial or tunnel is None or has_session(tunnel):
+            return False
+        has_roamed = tunnel.endpoint != self._interface.planned[client.certified.wireguard].endpoint
+        return has_roamed and tunnel.received > 0
 
     def _move_off_relay(self, key: bytes, tunnel: PeerStats | None, relay: NodeKey, now: float) -> None:
         """Keep the session on the direct path if it is usable, and restart the tunnel otherwise."""

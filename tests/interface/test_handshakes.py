@@ -4,16 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from scenarios.simulated.fakes import LiteralUnderlay
+from smeg import messages as m
 from smeg.documents.certificates import FormerKey
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import NodeKey
+from smeg.documents.keys import NodeKey, Secret
+from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.interface.drift import drifted_to_relay, former_keys_at_stale_relays
-from smeg.interface.handshakes import sessions_unknown_to_relays
+from smeg.interface.handshakes import HandshakeStarter, sessions_unknown_to_relays
+from smeg.interface.interface import Interface
+from smeg.interface.interface_planner import InterfacePlanner
 from smeg.model.membership.members import Members
-from smeg.model.tunnels.interface import PeerStats, WgPeer
+from smeg.model.timeouts import TimeoutMargin
+from smeg.model.tunnels.interface import InterfaceSpec, PeerStats, WgPeer
+from smeg.paths.evidence.endpoint_search import EndpointSearches
 from smeg.paths.view import View
 from smeg.replacing import replace
-from tests.paths.sample_members import MESH, NOBODY, clients, everybody, peers
+from tests.helpers.builders import WALL
+from tests.paths.sample_members import MESH, NOBODY, clients, everybody, peers, view_of
 
 CLIENT = clients()[0]
 FORMER, NEW, PEER = peers()[:3]
@@ -56,6 +64,47 @@ def test_a_tunnel_is_restarted_if_its_new_relay_was_reached_through_the_former_o
 def test_a_tunnel_stays_if_its_relay_does_or_the_other_end_has_moved_first() -> None:
     assert restarted(endpoint(NEW), {CLIENT: NEW}) == []
     assert restarted(endpoint(NEW), {CLIENT: FORMER}) == []
+
+
+def with_relay(relay: NodeKey) -> Members:
+    client = everybody()[CLIENT]
+    return everybody().change({CLIENT: replace(client, record=replace(client.record, via=(relay,)))})
+
+
+def is_reset_by_new_relay(tunnel: PeerStats) -> bool:
+    """Whether a peer resets this tunnel when it learns that it has become the relay of `CLIENT`."""
+    key = wireguard(CLIENT)
+    planner = InterfacePlanner(replace(view_of(NEW), members=Members()), LiteralUnderlay(), lambda: WALL)
+    backend = DryRunBackend()
+    backend.handshakes = lambda: {key: tunnel}
+
+    def open_backend(spec: InterfaceSpec) -> DryRunBackend:
+        backend.open(spec)
+        return backend
+
+    interface = Interface(InterfaceSpec("test", Secret(bytes(range(32))), 51820, 1420), open_backend, (51820,))
+    interface.open()
+    planner.handle(m.MembersChanged(MESH.id, with_relay(FORMER)))
+    interface.apply(planner.update_plan(0.0))
+    before = dict(planner.relayed)
+    assert interface.planned[key].endpoint == endpoint(FORMER)
+
+    planner.handle(m.MembersChanged(MESH.id, with_relay(NEW)))
+    plan = planner.update_plan(1.0)
+    margin = TimeoutMargin[bytes]()
+    starter = HandshakeStarter(interface, planner, EndpointSearches(interface.public_key, margin), margin)
+    starter.change_relays(before, plan.peers, 1.0)
+    _, added = interface.apply(plan)
+    return key in added
+
+
+def test_a_new_relay_keeps_the_handshake_of_a_client_that_has_moved_first() -> None:
+    """The relay has responded, so the client has a session. The relay has none until the client's next packet."""
+    assert not is_reset_by_new_relay(PeerStats(Endpoint("198.51.100.1", 4000), None, 148, 92))
+
+
+def test_a_new_relay_drops_its_unanswered_handshake_through_the_former_one() -> None:
+    assert is_reset_by_new_relay(PeerStats(endpoint(FORMER), None, 0, 148))
 
 
 def stray(at: Endpoint | None, own: NodeKey = CLIENT, relayed: Iterable[NodeKey] = ()) -> dict[bytes, Endpoint]:
