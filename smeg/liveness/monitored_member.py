@@ -53,6 +53,9 @@ class MonitoredMember(Struct, eq=False):
     """The seconds by which it expects to be late, according to its last heartbeat."""
     host_last_seen: float = -inf
     """When its host last answered through the tunnel while its daemon was silent."""
+    other_traffic_at: float = -inf
+    """When its last other message came while it was not overdue. Such a message has no digests, so it does not move
+    `last_seen`, by which `anti_entropy` dates them."""
 
     def __post_init__(self) -> None:
         self.reset(self.last_seen)
@@ -81,6 +84,13 @@ class MonitoredMember(Struct, eq=False):
         self.ping_at = self._first_ping_at()
         self.pings = 0
         self.is_unresponsive = self.timed_out = False
+
+    def postpone_timers(self, heard_at: float) -> None:
+        """Count the silence of a member that is not overdue from this message, which is no heartbeat."""
+        self.other_traffic_at = heard_at
+        if self.waiting_since is not None:
+            self.waiting_since = max(self.waiting_since, heard_at)
+            self.ping_at = max(self.ping_at, self._first_ping_at())
 
     def wait_again(self, since: float) -> None:
         """Give the member another timeout, although it has shown no sign of life."""
@@ -115,11 +125,14 @@ class MonitoredMember(Struct, eq=False):
         if self.waiting_since is not None or is_in_grace_period:
             return
         counted_silence = min(silence, MISSED_AFTER * self.timeout)
-        self.waiting_since = max(self.last_seen - STAGGER, now - counted_silence)
+        self.waiting_since = max(self._silent_since() - STAGGER, now - counted_silence)
         self.ping_at = max(now, self._first_ping_at())
 
     def _first_ping_at(self) -> float:
-        return self.last_seen + MISSED_AFTER * self.timeout - FIRST_PING_AHEAD
+        return self._silent_since() + MISSED_AFTER * self.timeout - FIRST_PING_AHEAD
+
+    def _silent_since(self) -> float:
+        return max(self.last_seen, self.other_traffic_at)
 
     def awaits_daemon_down_until(self) -> float:
         """If the silent member's host has answered: the time by which its observers will have declared that."""

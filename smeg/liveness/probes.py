@@ -137,11 +137,13 @@ class Probes:
         """Count any other message like a pong. `heard` has the arrival time of each member's last message."""
         for key, at in heard.items():
             member = self.monitored.get(key)
-            if member is None or member.waiting_since is None or member.timed_out:
+            if member is None or member.timed_out or at <= member.last_seen + ARRIVAL_PRECISION:
                 continue
-            is_overdue = member.pings > 0 or member.ping_at <= read_until
-            if is_overdue and at > member.last_seen + ARRIVAL_PRECISION:
+            is_overdue = member.waiting_since is not None and (member.pings > 0 or member.ping_at <= read_until)
+            if is_overdue:
                 member.reset(at)
+            else:  # Each arrival is reported only once, and the member may become overdue later.
+                member.postpone_timers(at)
 
     def longest_lag(self) -> float:
         return min(MAX_LAG, max((member.lag for member in self.monitored.values()), default=0.0))

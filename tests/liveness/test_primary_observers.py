@@ -13,9 +13,11 @@ from smeg.liveness.monitored_member import FIRST_PING_AHEAD, MISSED_AFTER, PRIMA
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import RINGS
 from smeg.replacing import replace
-from smeg.wire import PayloadKind
+from smeg.wire import PayloadKind, pack
 from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import Bench, members
+from tests.liveness.observing import KNOWN as THIRTY_PEERS
+from tests.liveness.observing import OWN, STEP, UNWATCHED, Observer
 
 TIMEOUT = 3.0
 KNOWN = members(16)
@@ -112,6 +114,31 @@ def test_a_primary_observer_whose_ping_is_answered_alerts_nobody() -> None:
     bench.run(10.0)
     assert 5 <= bench.sent[PayloadKind.PING.value] - asked <= 10
     assert bench.sent.get(PayloadKind.MISSED.value, 0) == told
+
+
+@pytest.mark.parametrize("is_primary", [True, False])
+def test_an_observer_remembers_a_message_from_before_the_member_was_missed(is_primary: bool) -> None:
+    """The Gossip actor reports each arrival only once, with the next barrier, and any ping causes a barrier."""
+    rings = THIRTY_PEERS.rings
+    subject = next(
+        key for key in rings.subjects(OWN) if (OWN in rings.observers(key)[:PRIMARY_OBSERVERS]) == is_primary
+    )
+    other_observer = next(key for key in rings.observers(subject) if key != OWN)
+    observer = Observer()
+    observer.run(HEARTBEAT_INTERVAL, subject)
+
+    heard_at = observer.now
+    observer.is_gossip_late = True
+    observer.receive(pack(PayloadKind.PING, []), UNWATCHED)
+    observer.is_gossip_late = False
+    observer.answer_catch_up({subject: heard_at})
+
+    silence_ms = round(1000 * MISSED_AFTER * TIMEOUT)
+    observer.receive(pack(PayloadKind.MISSED, [subject, silence_ms.to_bytes(4, "big")]), other_observer)
+    observer.run(2 * TIMEOUT, subject)
+
+    suspected_at = min(at for at, key in observer.suspected if key == subject)
+    assert TIMEOUT - STAGGER <= suspected_at - heard_at <= TIMEOUT + STEP
 
 
 # A single watched member.
