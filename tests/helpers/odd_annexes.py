@@ -58,7 +58,8 @@ from tests.helpers.odd_values import ODD_VALUES, variants
 MESH = "demo"
 RULES = "allow: [{from: all, ports: 22}]"
 _ARGUMENTS = {"mesh": MESH, "text": RULES, "destination": "phone", "source": "host1", "port": "22"}
-"""Enough for every command that shows something."""
+"""Enough for most commands that show something."""
+_OWN_ARGUMENTS = {"rules-check": {"port": 22}, "rules-preview": {"port": 22, "change": "remove"}}
 
 
 def odd_bodies(example: bytes) -> Iterator[bytes]:
@@ -152,9 +153,7 @@ class MeshWithLiar(World):
         board, runtime = self.victim.dashboard, self.victim.runtime
         query = Query(board, runtime.now(), runtime.wall())
         for command, answer in QUERIES.items():
-            arguments = validate_arguments(
-                command, _ARGUMENTS | ({"port": 22} if command.name == "rules-check" else {})
-            )
+            arguments = validate_arguments(command, _ARGUMENTS | _OWN_ARGUMENTS.get(command.name, {}))
             with suppress(LocalError):
                 result = answer(query, arguments)
                 # The text of the rules is the file of an admin, and is given out unchanged.
