@@ -91,7 +91,8 @@ def test_a_direct_path_is_left_before_it_times_out_and_punched_again(family) -> 
         desktop.host.run(["nft", "-f", "-"], input=COUNT_HANDSHAKES)
         use_as_source(laptop.host, family, admitted)
         wait_for("the path is left", lambda: laptop.pings(target) and has_sent_handshake(desktop.host), 10)
-        wait_for("the path is direct again", lambda: is_direct_from(admitted), 60)
+        # The desktop probes both addresses, and WireGuard answers from the one that was asked.
+        wait_for("the path is direct again", lambda: is_direct_from(admitted) or is_direct_from(first), 60)
 
         laptop.host.run(["nft", "-f", "-"], input=DEAD_UPLINK.format(ip=ip, source=blocked))
         # An address that the laptop had before would have been probed, and so be open in the desktop's firewall.
