@@ -10,7 +10,9 @@ from random import Random
 from smeg.edges.netstack.client import read_exactly
 from smeg.edges.netstack.proxy_requests import read_head
 from smeg.edges.netstack.streams import reset_at_close
-from tests.helpers.nodes import GENEROUS
+from tests.helpers.nodes import GENEROUS, wait_for
+
+TCP_CLOSE = 7
 
 
 def on_host(host, make_socket):
@@ -31,8 +33,15 @@ def listen(host, port):
     return listening
 
 
-def connect(host, address, port):
-    return on_host(host, lambda: socket.create_connection((address, port), GENEROUS))
+def connect(host, address, port, source_port=None):
+    source = None if source_port is None else ("", source_port)
+    return on_host(host, lambda: socket.create_connection((address, port), GENEROUS, source))
+
+
+def finish_closing(end):
+    """Answers a FIN, and waits for the last ACK, which frees the local port."""
+    end.shutdown(socket.SHUT_WR)
+    wait_for("the connection is closed", lambda: end.getsockopt(socket.SOL_TCP, socket.TCP_INFO, 1)[0] == TCP_CLOSE, 20)
 
 
 def by_socks(host, name, port):

@@ -15,7 +15,7 @@ import pytest
 
 from smeg.edges.netstack.inbound import MAX_PER_SOURCE
 from smeg.edges.netstack.streams import reset_at_close
-from tests.daemons.conversations import by_connect, by_socks, connect, listen, play, read_to_end
+from tests.daemons.conversations import by_connect, by_socks, connect, finish_closing, listen, play, read_to_end
 from tests.daemons.fresh import fresh
 from tests.daemons.unprivileged import Unprivileged, behind_squid, serve_name
 from tests.helpers.left_out import need
@@ -95,6 +95,16 @@ def test_a_reset_right_after_the_handshake_reaches_a_published_port(mesh):
             with listening.accept()[0] as server:
                 server.settimeout(GENEROUS)
                 assert read_to_end(server) == (b"", "reset"), attempt
+
+
+@pytest.mark.parametrize("column", ["address", "ipv4"])
+def test_a_client_can_reuse_its_port_after_a_published_service_has_closed_first(mesh, column):
+    with listen(mesh.user.host, 7001) as listening:
+        for _ in range(2):
+            with connect(mesh.db.host, mesh.rows["user"][column], 7001, source_port=7100) as client:
+                listening.accept()[0].close()
+                assert read_to_end(client) == (b"", "end")
+                finish_closing(client)
 
 
 @pytest.mark.parametrize("is_reset", [False, True])

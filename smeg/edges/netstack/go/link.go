@@ -68,6 +68,10 @@ func newNode(given options) *node {
 	n.stack.SetTransportProtocolOption(tcp.ProtocolNumber, &sack)
 	withoutRACK := tcpip.TCPRecovery(0) // With RACK, sending is slower.
 	n.stack.SetTransportProtocolOption(tcp.ProtocolNumber, &withoutRACK)
+	// gVisor passes no SYN from TIME-WAIT to a forwarder, so a client that reuses its port waits for the state to end.
+	// It can be short, because WireGuard drops duplicated packets.
+	timeWait := tcpip.TCPTimeWaitTimeoutOption(time.Second)
+	n.stack.SetTransportProtocolOption(tcp.ProtocolNumber, &timeWait)
 	n.stack.SetTransportProtocolHandler(tcp.ProtocolNumber, tcp.NewForwarder(n.stack, 0, maxHandshakes, n.accept).HandlePacket)
 	n.stack.CreateNIC(nic, n.link)
 	n.stack.AddRoute(tcpip.Route{Destination: header.IPv4EmptySubnet, NIC: nic})

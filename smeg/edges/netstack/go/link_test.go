@@ -6,6 +6,7 @@ import (
 	"math/rand"
 	"net/netip"
 	"testing"
+	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/adapters/gonet"
@@ -43,6 +44,27 @@ func TestTCPObeysThePathMTU(t *testing.T) {
 		if received, err := io.ReadAll(receiver); !bytes.Equal(received, sent) {
 			t.Errorf("%s: got %d bytes, and %v", text, len(received), err)
 		}
+	}
+}
+
+func TestUnreadDataOutlastsTimeWait(t *testing.T) {
+	here := netip.MustParseAddr("fd00::1")
+	client, server := nodeAt(here), nodeAt(here.Next())
+	go carry(t, client, server, 1420)
+	go carry(t, server, client, 1420)
+	address, sent := tcpip.FullAddress{Addr: inStack(here.Next()), Port: 80}, bytes.Repeat([]byte("0123456"), 3000)
+	listener, _ := gonet.ListenTCP(server.stack, address, family(here))
+	receiver, _ := gonet.DialTCP(client.stack, address, family(here))
+	receiver.CloseWrite()
+	sender, _ := listener.Accept()
+	io.ReadAll(sender)
+	sender.Write(sent)
+	sender.Close()
+	for len(client.stack.RegisteredEndpoints()) > 0 { // The test's time limit ends this loop.
+		time.Sleep(10 * time.Millisecond)
+	}
+	if received, err := io.ReadAll(receiver); !bytes.Equal(received, sent) || err != nil {
+		t.Errorf("got %d bytes, and %v", len(received), err)
 	}
 }
 
