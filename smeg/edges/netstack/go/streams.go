@@ -7,12 +7,15 @@ import (
 	"net"
 	"net/netip"
 	"syscall"
+	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/icmp"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/waiter"
 )
+
+const resendInterval = time.Second
 
 // handle is the daemon's socket for one connection or ping, which ends when either side closes it.
 type handle struct {
@@ -65,13 +68,26 @@ func (n *node) dial(h handle, isPing bool, destination string, echoData []byte) 
 		defer endpoint.Close()
 		failure = endpoint.Connect(tcpip.FullAddress{Addr: inStack(to.Addr()), Port: to.Port()})
 	}
-	if failure == nil && isPing {
-		_, failure = endpoint.Write(bytes.NewReader(append([]byte{request, 7: 1}, echoData...)), tcpip.WriteOptions{})
+	sendPing := func() tcpip.Error {
+		_, failure := endpoint.Write(bytes.NewReader(append([]byte{request, 7: 1}, echoData...)), tcpip.WriteOptions{})
+		return failure
 	}
-	if _, isPending := failure.(*tcpip.ErrConnectStarted); isPending || failure == nil {
+	if failure == nil && isPing {
+		failure = sendPing()
+	}
+
+	// A tunnel drops its queued packets when it changes its path, so its test is repeated. Other pings count the loss.
+	var resend <-chan time.Time
+	if isPing && bytes.HasPrefix(echoData, []byte(n.SelfTest)) {
+		resend = time.Tick(resendInterval)
+	}
+	_, isConnecting := failure.(*tcpip.ErrConnectStarted)
+	for isWaiting := isConnecting || failure == nil; isWaiting; {
 		select {
+		case <-resend:
+			sendPing() // If this fails, an earlier request may still be answered.
 		case <-ready:
-			failure = endpoint.LastError()
+			failure, isWaiting = endpoint.LastError(), false
 		case <-h.Done():
 			return
 		}
