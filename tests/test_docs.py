@@ -69,6 +69,12 @@ def test_every_file_module_and_test_that_is_named_exists(page: Path) -> None:
     assert missing == []
 
 
+@every_page
+def test_no_list_is_wrapped_into_a_paragraph(page: Path) -> None:
+    prose = FENCED.sub("", page.read_text())
+    assert re.findall(r".*[.:] (?:\d\.|-) [A-Z].*", prose) == []
+
+
 FOLDERS = sorted(path.parent for top in ("smeg", "actors", "scenarios") for path in (ROOT / top).rglob("__init__.py"))
 
 
