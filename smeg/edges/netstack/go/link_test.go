@@ -6,7 +6,6 @@ import (
 	"math/rand"
 	"net/netip"
 	"testing"
-	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/adapters/gonet"
@@ -55,13 +54,14 @@ func TestUnreadDataOutlastsTimeWait(t *testing.T) {
 	address, sent := tcpip.FullAddress{Addr: inStack(here.Next()), Port: 80}, bytes.Repeat([]byte("0123456"), 3000)
 	listener, _ := gonet.ListenTCP(server.stack, address, family(here))
 	receiver, _ := gonet.DialTCP(client.stack, address, family(here))
+	endpoint := client.stack.RegisteredEndpoints()[0]
 	receiver.CloseWrite()
 	sender, _ := listener.Accept()
 	io.ReadAll(sender)
 	sender.Write(sent)
 	sender.Close()
-	for len(client.stack.RegisteredEndpoints()) > 0 { // The test's time limit ends this loop.
-		time.Sleep(10 * time.Millisecond)
+	for len(client.stack.RegisteredEndpoints()) > 0 {
+		endpoint.Wait() // It returns when TIME-WAIT begins, and again when it ends.
 	}
 	if received, err := io.ReadAll(receiver); !bytes.Equal(received, sent) || err != nil {
 		t.Errorf("got %d bytes, and %v", len(received), err)
