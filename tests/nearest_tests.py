@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path, PurePath
 
 ROOT = Path(__file__).parents[1]
-TESTED_ELSEWHERE = {"steps": ("cli", "api", "remote"), "compat": ("released",), "messages": ("actors",)}
+TESTED_ELSEWHERE = {"steps": ("cli", "api", "remote"), "messages": ("actors",)}
 """The test folders for those folders of `smeg/` that have no namesake."""
 
 

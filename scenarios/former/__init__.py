@@ -1,1 +1,0 @@
-"""Keeps Python API names of earlier releases working. Only the import hook loads this package (`smeg/moved.txt`)."""
