@@ -102,7 +102,7 @@ def test_they_talk_directly_and_go_on_without_a_way_out(home: Home) -> None:
 
 
 def test_one_of_them_lets_a_phone_connect_to_it(home: Home) -> None:
-    """In release 1, devices could connect to every host. So a host behind a router must still offer this."""
+    """A phone in the same home can connect to a host behind the router."""
     one = home.inner[0]
     one.cli_in_process("export", MESH, "--static", "phone")
     wait_for("it is a peer for that", lambda: home.roles(home.server)[1] == "peer", 30)

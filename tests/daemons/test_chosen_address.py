@@ -9,16 +9,13 @@ import pytest
 from scenarios.real.hosts import Host, World
 from tests.daemons.fresh import fresh
 from tests.daemons.typing_up import cli
-from tests.released import programs
 from tests.released.network import Node, until
 
 pytestmark = pytest.mark.long
 
 
-def test_a_chosen_address_outlasts_a_restart_and_a_new_network_and_goes_to_a_successor(
-    world: World, tmp_path_factory: pytest.TempPathFactory
-) -> None:
-    admin = Node(world.host("admin"), world.wireguard(), programs.install(6, tmp_path_factory.mktemp("release")))
+def test_a_chosen_address_outlasts_a_restart_and_a_new_network_and_goes_to_a_successor(world: World) -> None:
+    admin = Node(world.host("admin"), world.wireguard())
     admin.start()
     admin.do(("new-mesh", "home", "--ipv4", "172.20.0.0/16"), ("new-mesh", "work", "--ipv4", "172.22.0.0/16"))
     old, new = fresh(world, "old"), fresh(world, "new")

@@ -1,5 +1,5 @@
-"""A device from `device add` is itself over IPv4: at members, in a shared network, in names and in rules. Old files and
-members of release 3 get the translation that they need."""
+"""A device from `device add` is itself over IPv4: at members, in a shared network, in names and in rules. Files from
+`export --static` get the translation that they need."""
 
 from __future__ import annotations
 
@@ -17,7 +17,6 @@ from tests.daemons.lans import plug
 from tests.daemons.natted import Nat
 from tests.daemons.phones import Phone
 from tests.helpers.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
-from tests.released import programs
 
 pytestmark = pytest.mark.long
 
@@ -125,7 +124,7 @@ def test_members_see_the_address_of_a_device_and_reach_it_there(home: Home) -> N
     arrives(home.phone.host, home.ipv4(home.away), own)
 
 
-def test_old_files_are_translated_beside_new_ones(home: Home) -> None:
+def test_static_exports_are_translated_beside_other_files(home: Home) -> None:
     own, tablet, old = home.made["ipv4"], Phone(home.world, "tablet", 8), Phone(home.world, "old", 7)
     of_tablet = tablet.scan(home.hub, MESH)["ipv4"]
     tablet.host.start([*PYTHON, SERVER])
@@ -136,28 +135,6 @@ def test_old_files_are_translated_beside_new_ones(home: Home) -> None:
     arrives(home.phone.host, of_tablet, own)
     arrives(home.phone.host, home.ipv4(home.gate), own)
     home.hub.call("delete-static", mesh=MESH, name="old")
-
-
-def test_release_3_sees_the_peer(home: Home, tmp_path_factory: pytest.TempPathFactory) -> None:
-    release = programs.install(3, tmp_path_factory.mktemp("release"))
-    old = Node(home.world.host("three"), home.world.wireguard())
-    printer(home.world, old, "192.168.3.0/24")
-    old.host.start([*PYTHON, SERVER])
-    old.start("env", f"PATH={release['PATH']}")
-    old.call("join-mesh", token=home.hub.call("invite", mesh=MESH)["token"])
-    home.hub.cli_in_process("grant", MESH, "phone", "--tag", "guest")
-    in_range = home.share(old, "192.168.3.0/24")
-    arrives(home.phone.host, home.ipv4(old), home.ipv4(home.hub))
-    arrives(home.phone.host, in_range, "192.168.3.1")
-    arrives(home.phone.host, old.address(MESH), home.made["address"])
-    arrives(home.phone.host, home.ipv4(home.gate), home.made["ipv4"])
-    home.hub.cli_in_process("rules", "apply", "-", input="allow: [{from: hub, to: all}]")
-    is_refused(home.phone.host, home.ipv4(old))
-    arrives(home.hub.host, home.ipv4(old), home.ipv4(home.hub))
-    home.hub.cli_in_process("converge", MESH, "--wait")
-    assert old.problems() == []
-    home.hub.cli_in_process("evict", MESH, "three")
-    home.hub.cli_in_process("rules", "apply", "-", input="allow: [{from: all, to: all}]")
 
 
 def test_rules_are_about_the_device_and_not_its_peer(home: Home) -> None:

@@ -10,7 +10,6 @@ import pytest
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import Secret
 from smeg.errors import LocalError
-from smeg.gossip_versions import Since
 from smeg.local.identity.duplicate_identity import RESUME_AFTER
 from smeg.replacing import replace
 from smeg.wire import PayloadKind
@@ -185,17 +184,6 @@ def test_a_restored_backup_takes_the_place_of_the_original() -> None:
     world.run(0.01)
     assert stay_active([restored], 100.0)
     assert [problem and problem.code for problem in original.ended] == ["replaced"]
-
-
-@pytest.mark.slow
-def test_a_member_of_release_4_is_sent_no_greeting_and_another_member_is_enough() -> None:
-    world = mesh_of({"protocol": Since.DUPLICATE_CHECK - 1}, {}, {"role": "client"})
-    receivers: set[str] = set()
-    world.network.recorder = lambda _, to, payload: (
-        receivers.add(to) if payload[:1] == PayloadKind.DUPLICATE_HELLO else None
-    )
-    assert gives_way(clone(world.hosts[2], role="client"))
-    assert receivers == {world.hosts[1].name}
 
 
 @pytest.mark.slow

@@ -275,7 +275,7 @@ class Town:
         self.nats = {each.name: Nat(world, number, each.host) for number, each in enumerate(behind_nat, 1)}
         self._put_nginx_in_container(self.web2)
         self.nodes = [self.hub, *self.providers, self.laptop, self.old]
-        self._release_9 = launcher(programs.install(9, folder))
+        self._release_10 = launcher(programs.install(10, folder))
         self.start_daemons()
         form_mesh(self.nodes, "home")
         self.user.run("smeg-cli up --userspace -", input=self.hub.call("invite", mesh="home")["token"])
@@ -298,7 +298,7 @@ class Town:
         provider.host.start([*PYTHON, DOCKER_PROXY])
 
     def start_daemons(self):
-        all_at_once(lambda node=node: node.start(*self._release_9 if node is self.old else ()) for node in self.nodes)
+        all_at_once(lambda node=node: node.start(*self._release_10 if node is self.old else ()) for node in self.nodes)
 
     def _start_callers(self):
         callers = {}
@@ -352,8 +352,7 @@ class Town:
 
     def wait_until_healthy(self):
         for node in self.nodes:
-            if node is not self.old:  # Its answer has no services.
-                wait_for_offers(node, "home", *self.providers)
+            wait_for_offers(node, "home", *self.providers)
             wait_for_value("the states", lambda node=node: set(node.states("home").values()), {"alive"}, 40)
 
 
