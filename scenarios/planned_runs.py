@@ -13,7 +13,7 @@ from scenarios.script.names import check_hosts
 from scenarios.script.reading import read
 from smeg.errors import LocalError
 
-__all__ = ["Run", "check_size", "plan_runs"]
+__all__ = ["Run", "check_size", "plan_runs"]  # `docs/reference/api.md` imports `Run` from here.
 
 
 def check_size(run: Run) -> None:

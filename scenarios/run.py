@@ -50,18 +50,6 @@ from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.standard_streams import Program
 from smeg.errors import LocalError
 
-__all__ = [
-    "Commands",
-    "check_command",
-    "list_command",
-    "main",
-    "play",
-    "replay_command",
-    "run_command",
-    "show",
-    "stage_for",
-]
-
 
 def stage_for(run: Run) -> Testbed:
     """Create the testbed of a run, simulated or real (`--world`). Raises `LocalError`."""

@@ -28,7 +28,6 @@ from scenarios.real.installed import path
 from scenarios.real.namespaces import HOME as HOME
 from scenarios.real.namespaces import Namespaces, environment
 from scenarios.real.processes import Process as Process
-from scenarios.real.processes import children as children
 from scenarios.real.processes import wait_for_all
 from scenarios.real.sysctls import RESET_SYSCTLS
 from smeg.edges.system.install_hints import install_hint

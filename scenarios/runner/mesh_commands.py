@@ -109,9 +109,9 @@ class MeshCommands:
             on_token(None if result is None else result["token"])
 
         founder = self._founders[mesh]
-        # Daemons of older releases do not know `ephemeral`.
-        extra = {"ephemeral": True} if ephemeral else {}
-        self._request(founder, "invite", answered, mesh=mesh, uses=uses, role="peer", expires=round(expires), **extra)
+        self._request(
+            founder, "invite", answered, mesh=mesh, uses=uses, role="peer", expires=round(expires), ephemeral=ephemeral
+        )
 
     def _join(self, hosts: tuple[str, ...], token: str) -> None:
         for host in hosts:

@@ -68,8 +68,7 @@ class Group:
     advertises: Annotated[tuple[IPv6Network, ...], "the network behind each of them"] = ()
     certified: Annotated[Seconds, "how long their certificates are valid; 0 is as long as the mesh's"] = NO_TIME
     speaks: Annotated[
-        Literal["this", "later", "release-3"],
-        "the version; a later one sends messages that this one does not know, and release-3 hides and drops nothing",
+        Literal["this", "later"], "the version; a later one sends messages that this one does not know"
     ] = "this"
     line: int = field(default=1, compare=False)
     """The line in the script."""

@@ -298,6 +298,9 @@ class ScriptReader(YamlReader):
 
     def _field(self, spec: FieldSpec, node: Node, location: str) -> Iterator[Any]:
         """Yield the value of a field, or report an error."""
+        if spec.key == "speaks" and node.value == "release-3":  # Saved scripts and run records may still have it.
+            self.add_mistake(line_of(node), location, "release-3 is no longer supported", spec.kind.expected)
+            return
         errors_before = len(self.mistakes)
         if spec.type is Sides:
             sides = self._items(node, location, MAX_LIST)

@@ -51,7 +51,7 @@ NOTHING = KernelFeatures(
     can_nat=False,
 )
 ONLY_SIMULATED = (
-    "a-day-of-jobs", "clocks-disagree", "far-away", "jobs-beside-release-3", "mixed-versions", "return-after-a-week",
+    "a-day-of-jobs", "clocks-disagree", "far-away", "mixed-versions", "return-after-a-week",
     "return-too-late", "slow-bridges", "crowded-peer", "crowded-peers", "late-leader", "always-late",
     "crowded-peer-has-mishaps", "all-short-of-time", "own-dropout", "relay-drops-offloaded",
 )  # fmt: skip

@@ -57,6 +57,7 @@ def mistakes(text: str) -> list[str]:
         ("heal:", "heal: [", "; expected YAML"),
         ("the leader's host loses its power", '"a\\ud800b"', "1: about: holds U+D800, which nobody can read"),
         ("the leader's host loses its power", '"\\e[31m"', "1: about: holds U+001B, which nobody can read"),
+        ("count: rest", "count: rest, speaks: release-3", "speaks: release-3 is no longer supported; expected one of"),
         ("count: rest", "count: rest, advertises: 'fe80::%eth0/64'", "advertises: 'fe80::%eth0/64' has a zone"),
     ],
 )  # fmt: skip

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from scenarios.real.hosts import children
+from scenarios.real.processes import children
 from scenarios.runner.exit_status import FAILED, INVALID, PASSED
 from scenarios.runner.run_record import Run
 from scenarios.script.reading import parse
