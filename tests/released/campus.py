@@ -1,7 +1,7 @@
 """Makes the files that are new in release 9: those of a peer with more devices than its list holds, the record of a
 machine that has left, and a sign-on policy with the keys for devices.
 
-The daemons run in the simulated world, with real state folders. This works with release 9 and with today's program.
+The daemons run in the simulated world, with real state folders.
 """
 
 from __future__ import annotations

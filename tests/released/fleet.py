@@ -1,5 +1,4 @@
-"""Makes a small mesh with what is new in release 4. This works with release 4 and with today's program, and also if the
-hosts have different versions.
+"""Makes a small mesh with what is new in release 4. The hosts may have different versions.
 
 `one` has made the mesh `home`. It is an exit, shares a network both ways, and has two devices: `phone` has `two` as its
 spare, and `laptop` uses the exit. `two` is configured by variables, has joined by `tokenFile`, and is now called `web`.

@@ -1,6 +1,6 @@
 """Makes a small mesh with what is new in release 5: given names, an accepted domain, and changed devices.
 
-This works with release 5 and with today's program, and also if the hosts have different versions.
+The hosts may have different versions.
 
 `one` has made the mesh `home`, and shares the network of an office. Of the two outside domains with given names, `one`
 has accepted only `example.org`. It has three devices with `two` as their spare: `phone` was renewed, `tablet` is

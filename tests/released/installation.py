@@ -1,7 +1,7 @@
 """Installs smegmesh on whole machines, and describes the files that this leaves outside the state folder.
 
-This works with release 5 and with today's program. The laptop has installed the tar file, and adds the server `web`
-over ssh. The server's daemon runs under systemd with its own user, and has accepted an outside domain.
+The laptop has installed the tar file, and adds the server `web` over ssh. The server's daemon runs under systemd with
+its own user, and has accepted an outside domain.
 """
 
 from __future__ import annotations

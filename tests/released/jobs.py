@@ -1,6 +1,6 @@
 """Makes the state folders of a mesh that has dropped an ephemeral member, and counts it only in a tally.
 
-That takes days, so the daemons run in the simulated world, with real state folders. This works with release 4.
+That takes days, so the daemons run in the simulated world, with real state folders.
 """
 
 from __future__ import annotations

@@ -1,10 +1,6 @@
 """The records that `write.py` has made of each release.
 
-The code and the tests number the releases. Users see only the versions, so this is the one table that maps them:
-
-| Release | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 |
-|---|---|---|---|---|---|---|---|---|---|
-| Version | 0.1.0 | 1.1.0 | 1.2.0 | 1.3.0 | 1.4.0 | 1.5.0 | 1.6.0 | 1.7.0 | 1.8.0 |
+The code and the tests number the releases. Users see only the versions, which `VERSIONS` gives.
 """
 
 from __future__ import annotations
@@ -16,18 +12,21 @@ from typing import Any
 
 import pytest
 
+VERSIONS = {
+    1: "0.1.0", 2: "1.1.0", 3: "1.2.0", 4: "1.3.0", 5: "1.4.0", 6: "1.5.0", 7: "1.6.0", 8: "1.7.0", 9: "1.8.0",
+    10: "1.9.0",
+}  # fmt: skip
 COMMITS = {
     1: "a2b2bb9", 2: "745014a", 3: "22a930f", 4: "f3a476d", 5: "2cd0695", 6: "33c3692", 7: "7675112", 8: "964352e8",
-    9: "36a9f8b46",
+    9: "36a9f8b46", 10: "3ce9fb133",
 }  # fmt: skip
 """The commit of each release."""
-PROTOCOLS = {1: 1, 2: 5, 3: 6, 4: 7, 5: 8, 6: 9, 7: 9, 8: 10, 9: 11}
-"""The version of the gossip protocol in each release."""
 RELEASES: dict[int, dict[str, Any]] = {
     number: json.loads(lzma.decompress(Path(__file__).with_name(f"release-{number}.json.xz").read_bytes()))
     for number in COMMITS
 }
 NEWEST = max(RELEASES)
+"""The only release whose daemons have to work beside today's. What the others have stored must still open."""
 
 
 def since(first: int) -> list[int]:

@@ -1,7 +1,5 @@
 """Makes a small mesh with what is new in release 7: manifests, an accepted loss, and a chosen IPv4 address.
 
-This works with release 7 and with today's program.
-
 `one` has made the mesh `home`, lost its database, and accepted that loss. Since then it has signed a document for each
 topic of a manifest. `two` has chosen its IPv4 address. `three` has been evicted.
 """

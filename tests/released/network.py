@@ -1,7 +1,6 @@
 """Makes two meshes of five hosts with `smeg-cli`. The results for each release are in `release-N.json.xz`.
 
-This works with all releases and with today's program, and also if the hosts have different versions. Only `administer`
-needs release 2.
+The hosts may have different versions.
 
 `one` has made the mesh `home`, and `three` the mesh `work`. `two` bridges them, and `four` is a client. Two static
 clients, `phone` and `tablet`, are connected to `three` in `home`, and `five` has been evicted from both.
@@ -169,6 +168,9 @@ TOUR: tuple[tuple[str, ...], ...] = (
     ("ping", "two", "--count", "1"), ("query-mesh", "home", "[].{name: name, alias: alias, key: publicKey}"),
     ("get-graph",), ("doctor", "--config", "node.yaml"), ("config", "check", "node.yaml"), ("export", "home"),
     ("watch", "--last", "3", "--count", "3"), ("invite", "home"), ("members", "nowhere"), ("evict", "home", "nobody"),
+    ("admin", "list", "home"), ("list-tokens", "home", "--all"), ("history", "home"),
+    ("cancel-token", "home", "none"), ("admin", "remove", "home", "nobody"), ("grant", "home", "nobody", "--exit"),
+    ("root", "use", "nowhere"), ("rotate-key", "home", "--end-old"),
 )  # fmt: skip
 """Commands that change nothing: they only show something, or are refused."""
 
@@ -226,19 +228,11 @@ def shape(value: object, at: str = "") -> Iterable[tuple[str, str]]:
             yield from shape(inner, f"{at}[]")
 
 
-# Since release 2.
-
 PASSPHRASE = "correct horse battery staple"
 FILES = ("one.backup", "home.root", "home.history")
-"""Files that release 2 has written: a backup, a root key and a history."""
+"""The files that `administer` writes: a backup, a root key and a history."""
 KNOWN = (("admin", "list"), ("list-tokens", "--all"), ("history",))
 """Besides `members`, the commands with which each member is asked about its meshes."""
-TOUR_2 = (
-    *TOUR, ("admin", "list", "home"), ("list-tokens", "home", "--all"), ("history", "home"),
-    ("cancel-token", "home", "none"), ("admin", "remove", "home", "nobody"), ("grant", "home", "nobody", "--exit"),
-    ("root", "use", "nowhere"), ("rotate-key", "home", "--end-old"),
-)  # fmt: skip
-"""Commands of release 2 that change nothing, including all of `TOUR`."""
 
 
 def administer(nodes: Mapping[str, Node]) -> None:

@@ -1,6 +1,6 @@
 """Makes a small mesh with what is new in release 3: rules, a tag, a shared network, an exit and IPv4 addresses.
 
-This works with release 3, with later ones and with today's program, and also if the hosts have different versions.
+The hosts may have different versions.
 
 `one` has made the mesh `home`. It shares the network of an office and is an exit. `two` has the tag `server`, and
 `four` uses the exit. These two are clients without a direct path, so `one` relays their packets. The host `outside` is
@@ -13,7 +13,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from scenarios.hosts import Host, World
-from tests.released.network import KEYS, TOUR_2, Node, settle, side_by_side, until
+from tests.released import network
+from tests.released.network import KEYS, Node, settle, side_by_side, until
 
 NAMES = ("one", "two", "four")
 OFFICE, PRINTER, PRINTER_IN_RANGE = "192.168.77.0/24", "192.168.77.20", "10.201.0.20"
@@ -30,11 +31,11 @@ tests:
   - {{from: four, to: {PRINTER}, port: 631, reach: yes}}
 """
 TOUR = (
-    *TOUR_2, ("shares",), ("rules", "show", "home"), ("rules", "status", "home"),
+    *network.TOUR, ("shares",), ("rules", "show", "home"), ("rules", "status", "home"),
     ("rules", "check", "home", "rules.yaml"), ("rules", "diff", "home", "rules.yaml"), ("rules", "confirm", "home"),
     ("why", "two", "one", "--port", "22"), ("why", PRINTER), ("unshare", "192.168.99.0/24"), ("exit", "use", "nobody"),
 )  # fmt: skip
-"""Commands of release 3 that change nothing, including all of release 2."""
+"""Commands that change nothing."""
 KNOWN = (("rules", {"mesh": "home"}), ("shares", {}), ("exits", {}), ("members", {"mesh": "home"}))
 """The requests with which a daemon is asked for the settings that `play` has made."""
 

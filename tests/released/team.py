@@ -1,7 +1,5 @@
 """Makes a small mesh with what is new in release 8: limits, owners, and the files of the sign-on service.
 
-This works with release 8 and with today's program.
-
 `admin` runs the service, at which one person has signed in, added a phone, and got a token. `laptop` belongs to `bob`,
 has an expiry, and has lost the right to be an exit node.
 """

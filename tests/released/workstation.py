@@ -1,6 +1,6 @@
 """Uses what is new in release 6: `down`, web sign-ins, kept tokens, and split DNS with a port and a second server.
 
-This works with release 6 and with today's program. The daemons are those that `up` starts, with the default folders.
+The daemons are those that `up` starts, with the default folders.
 
 `server` has made the mesh `home`, is its exit node, and serves the web UI. `laptop` uses the exit node, has signed in,
 and ends up down. `newcomer` has exchanged a short code, but a firewall has kept it from joining.

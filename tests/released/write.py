@@ -1,11 +1,10 @@
 """Records the interfaces of a release and the files that it leaves on disk, in `release-N.json.xz`.
 
-It has to run with the code of that release, whose commit is in `kept.py`. Copy this folder
-and `docs/reference/api.md` into a checkout of that commit, run this there, and copy the new file back:
+Run it as root with the code of that release, whose commit is in `kept.py`:
 
-    .venv/bin/python -m tests.released.write
+    .venv/bin/python -m tests.released.write N
 
-A file must never lose anything. If it exists, only missing parts and paths of `reachable.py` are added.
+A file must never lose anything. If it exists, only its missing parts are added.
 """
 
 from __future__ import annotations
@@ -16,23 +15,26 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
-from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from scenarios.drawing import draw
-from scenarios.script_files import library
-from scenarios.script_writing import write
-from smeg.metric_families import FAMILIES
+import click
 
-import smeg
 from scenarios.hosts import World
+from scenarios.script.files import library
+from scenarios.script.writing import write
+from scenarios.searching.random_scripts import draw
+from smeg.answers.metrics.families import FAMILIES
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
-from smeg.config import defaults, parse
-from tests.released import fleet, household, office, reachable
-from tests.released.describing import commands, modules, of_token, plain
+from smeg.config.configuration import defaults, parse
+from smeg.config.keys import KEYS
+from smeg.config.variables import with_variables
+from tests.machines.bed import open_bed
+from tests.machines.logins import boot_laptop
+from tests.released import campus, fleet, homelab, household, installation, jobs, lab, office, team, workstation
+from tests.released.describing import commands, of_token, option_defaults, plain
 from tests.released.folders import get_state
 from tests.released.network import (
     DNS,
@@ -40,7 +42,6 @@ from tests.released.network import (
     KNOWN,
     NAMES,
     TOUR,
-    TOUR_2,
     Node,
     administer,
     answers,
@@ -52,8 +53,6 @@ from tests.released.network import (
     until,
 )
 
-NUMBERS = {"0.1.0": 1, "1.1.0": 2, "1.2.0": 3, "1.3.0": 4, "1.4.0": 5, "1.5.0": 6, "1.6.0": 7, "1.7.0": 8, "1.8.0": 9}
-"""The number of each release by the version that its programs report."""
 CONFIGURATIONS = (
     "",
     """
@@ -167,10 +166,16 @@ CONFIGURATIONS = (
     publicDns: "[2001:db8::53]:5353"
     socksUsers: any
     """,
+    """
+    exitUse: gateway
+    exitExcept: [203.0.113.0/24, "2001:db8:80::/48", user:backup]
+    notify: https://ntfy.example.org/my-topic
+    meshes:
+      office:
+        notify: {url: "https://chat.example.org/hook", as: json, watch: [nas, tag:server], ignore: laptop, after: 10m}
+    """,
 )
-"""The last seven have the keys that are new in releases 2 and 4 to 9. Release 3 has no new keys."""
-KNOWN_CONFIGURATIONS = {1: 4, 2: 5, 3: 5, 4: 6, 5: 7, 6: 8, 7: 9, 8: 10, 9: 11}
-"""How many of these configurations each release can read."""
+"""Together they use every key."""
 ENVIRONMENTS = (
     fleet.VARIABLES,
     {
@@ -190,9 +195,13 @@ ENVIRONMENTS = (
     {"SMEG_IPV4_ADDRESS": "10.20.0.5"},
     {"SMEG_BACKEND": "netstack", "SMEG_PUBLISH": "8080,80:3000", "SMEG_REMOTE_DEVICES": "false"},
     {"SMEG_PUBLIC_DNS": "192.0.2.53", "SMEG_SOCKS_USERS": "any"},
+    {
+        "SMEG_EXIT_USE": "gateway",
+        "SMEG_EXIT_EXCEPT": "203.0.113.0/24,user:backup",
+        "SMEG_NOTIFY": "https://ntfy.example.org/my-topic",
+    },
 )
-"""Variables that configure a daemon, since release 4. The last five have those that are new in releases 5 to 9."""
-KNOWN_ENVIRONMENTS = {4: 2, 5: 3, 6: 4, 7: 5, 8: 6, 9: 7}
+"""Variables that configure a daemon."""
 
 
 def state(node: Node) -> dict[str, str]:
@@ -210,12 +219,12 @@ def reports() -> dict[str, Any]:
 
 
 def record_office() -> dict[str, Any]:
-    """The files, answers and kernel tables of release 3 and later ones, for rules, shares, exits and IPv4."""
+    """The files, answers and kernel tables for rules, shares, exits and IPv4."""
     with World() as world:
         nodes = office.make(world)
         side_by_side(*(node.start for node in nodes.values()))
         office.play(nodes)
-        # Since release 7, a relay hands a session to the kernel only after 16 packets.
+        # A relay hands a session to the kernel only after 16 packets.
         nodes["four"].host.run(["ping", "-c40", "-i0.05", nodes["one"].members("home")["two"]["address"]])
         until("the kernel relays", lambda: any("relay" in name for name in office.table_names(nodes["one"].host)))
         kept = {
@@ -228,7 +237,7 @@ def record_office() -> dict[str, Any]:
 
 
 def record_fleet() -> dict[str, Any]:
-    """The files and answers of release 4 and later ones, for devices, ephemeral members, places and `rename`."""
+    """The files and answers for devices, ephemeral members, places and `rename`."""
     with World() as world:
         nodes = fleet.make(world)
         token, one = fleet.play(nodes), nodes["one"]
@@ -248,15 +257,13 @@ def record_fleet() -> dict[str, Any]:
 
 
 def record_jobs() -> dict[str, Any]:
-    """The files of release 4 and later ones, for tallies."""
-    from tests.released import jobs
-
+    """The files for tallies."""
     with TemporaryDirectory() as folder:
         return jobs.play(Path(folder)) | {"states": {name: get_state(Path(folder, name)) for name in jobs.NAMES}}
 
 
 def record_household() -> dict[str, Any]:
-    """The files and answers of release 5 and later ones, for given names, accepted domains and changed devices."""
+    """The files and answers for given names, accepted domains and changed devices."""
     with World() as world:
         nodes = household.make(world)
         former_key, one = household.play(nodes), nodes["one"]
@@ -273,9 +280,7 @@ def record_household() -> dict[str, Any]:
 
 
 def record_workstation() -> dict[str, Any]:
-    """The files and answers of release 6 and later ones, for `down`, web sign-ins and kept tokens."""
-    from tests.released import workstation
-
+    """The files and answers for `down`, web sign-ins and kept tokens."""
     with World() as world:
         nodes = workstation.make(world)
         kept, server = workstation.play(nodes), nodes["server"]
@@ -284,9 +289,7 @@ def record_workstation() -> dict[str, Any]:
 
 
 def record_lab() -> dict[str, Any]:
-    """The files and answers of release 7 and later ones, for manifests, an accepted loss and a chosen address."""
-    from tests.released import lab
-
+    """The files and answers for manifests, an accepted loss and a chosen address."""
     with World() as world:
         nodes = lab.make(world)
         kept = lab.play(nodes)
@@ -295,78 +298,60 @@ def record_lab() -> dict[str, Any]:
 
 
 def record_team() -> dict[str, Any]:
-    """The files and answers of release 8 and later ones, for limits, owners and the sign-on service."""
-    from tests.released import team
-
+    """The files and answers for limits, owners and the sign-on service."""
     with TemporaryDirectory() as folder:
         return team.play(Path(folder))
 
 
 def record_campus() -> dict[str, Any]:
-    """The files and answers of release 9 and later ones, for `devices.json` and machines that have left."""
-    from tests.released import campus
-
+    """The files and answers for `devices.json` and machines that have left."""
     with TemporaryDirectory() as folder:
         return campus.play(Path(folder))
 
 
-def record_surface(number: int) -> dict[str, Any]:
-    """All public Python names of release 7 and later ones, and the defaults of the programs' options."""
-    from tests.released import surface
-
-    earlier: set[str] = set()
-    for release in range(1, number):
-        for module, names in read_record(release)["modules"].items():
-            earlier.update(f"{module}:{name}" for name in names)
-    return {"python": surface.record(earlier), "options": surface.option_defaults()}
+def record_homelab() -> dict[str, Any]:
+    """The files and answers for alerts, services, exit exceptions and guests."""
+    with World() as world:
+        nodes = homelab.make(world)
+        kept = homelab.play(nodes)
+        side_by_side(*(nodes[name].stop for name in homelab.ONLINE))
+        return kept | {"states": {name: state(node) for name, node in nodes.items()}}
 
 
-def record_installation(number: int) -> dict[str, Any]:
-    """The layout of an installation of release 5 and later ones, and a saved login. This needs whole machines."""
-    from tests.machines.bed import open_bed
-    from tests.machines.logins import boot_laptop
-    from tests.released import installation
-
+def record_installation() -> dict[str, Any]:
+    """The layout of an installation, and a saved login. This needs test containers."""
     with open_bed(12) as bed:
         laptop = boot_laptop(bed)
-        web = installation.add_server(bed, laptop, *(("-i", installation.SSH_KEY) if number >= 6 else ()))
+        web = installation.add_server(bed, laptop, "-i", installation.SSH_KEY)
         return installation.describe(laptop, web)
 
 
-def record_variables(number: int) -> dict[str, Any]:
+def record_variables() -> dict[str, Any]:
     """The variable of each key, and the configuration that each of `ENVIRONMENTS` gives."""
-    from smeg.config.keys import KEYS
-    from smeg.config.variables import with_variables
-
-    usual, environments = defaults("host", True, {}), ENVIRONMENTS[: KNOWN_ENVIRONMENTS[number]]
+    usual = defaults("host", True, {})
     return {
         "names": {key.name: key.variable for key in KEYS},
-        "meanings": [[environ, plain(with_variables(usual, environ))] for environ in environments],
+        "meanings": [[environ, plain(with_variables(usual, environ))] for environ in ENVIRONMENTS],
     }
 
 
-def record(number: int) -> dict[str, Any]:
+def record() -> dict[str, Any]:
     kept: dict[str, Any] = {
         "commands": dict(commands()),
-        "modules": dict(modules()),
         "openapi": make_app(Daemon(Path("/nowhere"), 1.0)).openapi(),
         "metrics": {family.name: [family.kind, list(family.labels)] for family in FAMILIES},
-        "configurations": [
-            [text, plain(parse(text, "-", defaults("host", True, {})))]
-            for text in CONFIGURATIONS[: KNOWN_CONFIGURATIONS[number]]
-        ],
+        "configurations": [[text, plain(parse(text, "-", defaults("host", True, {})))] for text in CONFIGURATIONS],
         **reports(),
         "scripts": {path.stem: path.read_text() for path in library()}
-        | {f"drawn-{seed}": write(draw(seed)) for seed in range(1, 41 if number == 1 else 11)},
+        | {f"drawn-{seed}": write(draw(seed)) for seed in range(1, 11)},
     }
     with World() as world:
         nodes = make(world)
         side_by_side(*(node.start for node in nodes.values()))
         play(nodes)
-        if number > 1:
-            administer(nodes)
-            kept["files"] = files(nodes["one"])
-        kept["answers"] = answers([nodes["one"], nodes["three"]], TOUR if number == 1 else TOUR_2)
+        administer(nodes)
+        kept["files"] = files(nodes["one"])
+        kept["answers"] = answers([nodes["one"], nodes["three"]], TOUR)
         kept["names"] = {f"{name} {type_}": look_up(nodes["one"], name, type_) for name, type_ in DNS}
         texts = [nodes["one"].ask("invite", "home", *options)["token"] for options in INVITES]
         kept["tokens"] = [[text, of_token(text)] for text in texts]
@@ -378,8 +363,7 @@ def record(number: int) -> dict[str, Any]:
         kept["known"] = {
             name: {mesh: {" ".join(argv): node.ask(*argv, mesh) for argv in KNOWN} for mesh in meshes[name]}
             for name, node in nodes.items()
-            if number > 1
-        }  # fmt: skip
+        }
         # One daemon is killed, so that it leaves the write-ahead log of its database. The others are stopped normally.
         nodes["three"].daemon.kill9()
         side_by_side(*(nodes[name].stop for name in NAMES if name != "three"))
@@ -387,18 +371,21 @@ def record(number: int) -> dict[str, Any]:
     return kept
 
 
-def later_parts(number: int) -> dict[str, Callable[[], Any]]:
-    """The function that records each part which release 1 lacks and this release has."""
-    by_first_release = {
-        3: {"office": record_office},
-        4: {"fleet": record_fleet, "jobs": record_jobs, "variables": partial(record_variables, number)},
-        5: {"household": record_household, "installation": partial(record_installation, number)},
-        6: {"workstation": record_workstation},
-        7: {"lab": record_lab, "surface": partial(record_surface, number)},
-        8: {"team": record_team},
-        9: {"campus": record_campus},
-    }
-    return {name: part for first, parts in by_first_release.items() if first <= number for name, part in parts.items()}
+FURTHER_PARTS: dict[str, Callable[[], Any]] = {
+    "variables": record_variables,
+    "surface": lambda: {"options": option_defaults()},
+    "office": record_office,
+    "fleet": record_fleet,
+    "jobs": record_jobs,
+    "household": record_household,
+    "workstation": record_workstation,
+    "lab": record_lab,
+    "team": record_team,
+    "campus": record_campus,
+    "homelab": record_homelab,
+    "installation": record_installation,
+}
+"""The function that records each part that `record` lacks."""
 
 
 def file_of(number: int) -> Path:
@@ -414,16 +401,14 @@ def write_record(number: int, kept: dict[str, Any]) -> None:
     file_of(number).write_bytes(lzma.compress(data, preset=9))
 
 
-def main() -> None:
-    number = NUMBERS.get(smeg.__version__)
-    if number is None:
-        sys.exit("this is for the program of a release: see its first lines")
-    kept = read_record(number) if file_of(number).exists() else record(number)
+@click.command()
+@click.argument("number", type=int)
+def main(number: int) -> None:
+    kept = read_record(number) if file_of(number).exists() else record()
     try:
-        for name, record_part in later_parts(number).items():
+        for name, record_part in FURTHER_PARTS.items():
             if name not in kept:
                 kept[name] = record_part()
-        kept["reachable"] = kept.get("reachable", {}) | dict([*reachable.of_modules(), *reachable.of_results()])
     finally:
         write_record(number, kept)  # After a failure, the next run continues with the missing parts.
 
