@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from itertools import takewhile
 from typing import Any
 
 MOMENTARY = frozenset({
@@ -42,30 +41,3 @@ def holds(today: Any, before: Any) -> bool:
     if isinstance(before, list):
         return len(today) == len(before) and all(map(holds, today, before))
     return bool(today == before)
-
-
-def positional(parameters: list[str]) -> list[str]:
-    """The names of the positional parameters in a result of `describing.arguments`."""
-    return [each.rstrip("=") for each in takewhile(lambda each: not each.startswith("*"), parameters)]
-
-
-def accepts_all_calls(today: list[str], before: list[str]) -> bool:
-    """Whether each call that fitted the parameters `before` means the same today. Both are results of
-    `describing.arguments`."""
-    return (
-        positional(today)[: len(positional(before))] == positional(before)
-        and all(each in today or f"{each}=" in today for each in before if each != "*")
-        and all(each.endswith("=") or each.startswith("*") or each in before for each in today)
-    )
-
-
-def lost_in_python(today: Mapping[str, list[str] | None], release: Mapping[str, list[str] | None]) -> set[str]:
-    """The paths of `reachable.py` that are gone or have other parameters, without those that lead through a path that
-    is gone."""
-    gone = release.keys() - today.keys()
-    inside = tuple(f"{path}{mark}" for path in gone for mark in ".[(")
-    return {path for path in gone if not path.startswith(inside)} | {
-        path
-        for path, before in release.items()
-        if path in today and before is not None and (today[path] is None or not accepts_all_calls(today[path], before))
-    }

@@ -12,7 +12,6 @@ import pytest
 
 from scenarios.real.installed import path
 from tests.helpers.left_out import need
-from tests.released.examples import EXAMPLES, NEEDS_DAEMON
 from tests.released.kept import COMMITS
 
 SOURCES = Path(__file__).parents[2]
@@ -54,10 +53,3 @@ def install(release: int, folder: Path) -> Environment:
 def python(release: Environment) -> str:
     """The interpreter that imports the modules of a release."""
     return f"{release['PATH'].partition(':')[0]}/python"
-
-
-def run_examples(release: Environment, folder: Path) -> None:
-    """Check that the documented examples work in a release, except the one that needs a daemon."""
-    text = "\n".join(EXAMPLES[title] for title in EXAMPLES if title != NEEDS_DAEMON)
-    done = subprocess.run([python(release), "-c", text], cwd=folder, capture_output=True)
-    assert done.returncode == 0, done.stderr.decode()

@@ -1,4 +1,5 @@
-"""Daemons of a release and of today work together with what `household.py` makes. Then the old daemon is upgraded."""
+"""Daemons of the newest release and of today work together with what `household.py` makes. Then the
+old daemon is upgraded."""
 
 from __future__ import annotations
 
@@ -10,17 +11,16 @@ from tests.helpers.left_out import need
 from tests.helpers.nodes import make_world, wait_for_value
 from tests.released import household, network, programs
 from tests.released.comparing import lacking_in_answers
-from tests.released.kept import RELEASES, since
+from tests.released.kept import NEWEST, RELEASES, since
 
 pytestmark = pytest.mark.long
 
 
-@pytest.mark.parametrize("release", since(5))
 @pytest.mark.parametrize("old", household.NAMES)
-def test_both_know_names_and_devices_and_an_upgrade_keeps_all(release: int, old: str, tmp_path: Path) -> None:
+def test_both_know_names_and_devices_and_an_upgrade_keeps_all(old: str, tmp_path: Path) -> None:
     need("dig")
     with make_world() as world:
-        nodes = household.make(world, {old: programs.install(release, tmp_path)})
+        nodes = household.make(world, {old: programs.install(NEWEST, tmp_path)})
         household.play(nodes)
         address = nodes["one"].members("home")["two"]["address"]
 
@@ -38,4 +38,5 @@ def test_both_know_names_and_devices_and_an_upgrade_keeps_all(release: int, old:
         network.settle(nodes["one"], "home", len(nodes))
         wait_for_value("all is as before", known, before, 60)
         answers = network.answers([nodes["one"]], household.TOUR)
-        assert lacking_in_answers(answers, RELEASES[release]["household"]["answers"]) == []
+        for release in since(5):
+            assert lacking_in_answers(answers, RELEASES[release]["household"]["answers"]) == []

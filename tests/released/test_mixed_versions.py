@@ -1,7 +1,7 @@
-"""Daemons of a release and of today work together with real WireGuard: with a relay, rules, a shared network
+"""Daemons of the newest release and of today work together with real WireGuard: with a relay, rules, a shared network
 and an exit. Then the old ones are upgraded, and today's daemons take over what these have left in the kernel.
 
-The tests build on each other. `test_all_versions.py` has the releases before the third.
+The tests build on each other.
 """
 
 from __future__ import annotations
@@ -14,12 +14,11 @@ import pytest
 
 from scenarios.real.hosts import World
 from smeg import __version__
-from smeg.gossip_versions import VERSION
 from tests.helpers import nodes as today
 from tests.released import network, office, programs
 from tests.released.comparing import lacking_in_answers
 from tests.released.examples import EXAMPLES, NEEDS_DAEMON
-from tests.released.kept import PROTOCOLS, RELEASES, newest_first
+from tests.released.kept import NEWEST, RELEASES, VERSIONS, since
 from tests.released.network import PATIENT, Node, side_by_side, until
 
 pytestmark = pytest.mark.slow
@@ -29,21 +28,15 @@ OLD = ("one", "four")
 Nodes = Mapping[str, Node]
 
 
-@pytest.fixture(scope="module", params=newest_first(3))
-def number(request: pytest.FixtureRequest) -> int:
-    return int(request.param)
-
-
 @pytest.fixture(scope="module")
-def world(number: int) -> Iterator[World]:
-    """Each release has hosts of its own."""
+def world() -> Iterator[World]:
     with today.make_world() as made:
         yield made
 
 
 @pytest.fixture(scope="module")
-def release(number: int, tmp_path_factory: pytest.TempPathFactory) -> programs.Environment:
-    return programs.install(number, tmp_path_factory.mktemp("release"))
+def release(tmp_path_factory: pytest.TempPathFactory) -> programs.Environment:
+    return programs.install(NEWEST, tmp_path_factory.mktemp("release"))
 
 
 @pytest.fixture(scope="module")
@@ -67,24 +60,28 @@ def upgraded(nodes: Nodes) -> Nodes:
     return nodes
 
 
-def test_old_and_new_members_reach_what_the_rules_allow(nodes: Nodes, number: int) -> None:
+def test_old_and_new_members_reach_what_the_rules_allow(nodes: Nodes) -> None:
     office.wait_until_all_works(nodes)
-    protocols = {name: row["protocol"] for name, row in nodes["two"].members("home").items()}
-    assert protocols == dict.fromkeys(OLD, PROTOCOLS[number]) | {"two": VERSION}
+    versions = {name: row["version"] for name, row in nodes["two"].members("home").items()}
+    assert versions == dict.fromkeys(OLD, VERSIONS[NEWEST]) | {"two": __version__}
 
 
 def test_an_old_and_a_new_member_agree_on_a_preshared_key(nodes: Nodes) -> None:
     until("two shows the age of the key", lambda: "preshared_key_age" in nodes["two"].members("home")["one"])
 
 
-def test_the_programs_of_each_version_can_ask_the_daemons_of_the_other(
-    nodes: Nodes, release: programs.Environment
-) -> None:
-    for name, env in (("one", None), ("two", release)):
-        assert "four" in nodes[name].host.run(["smeg-cli", "members", "home"], env=env, timeout=PATIENT).stdout
-    for name, python in (("one", sys.executable), ("two", programs.python(release))):
-        printed = nodes[name].host.run([python, "-c", EXAMPLES[NEEDS_DAEMON]], timeout=PATIENT).stdout.splitlines()
-        assert [line.split()[0] for line in printed] == [name, "unknown-mesh"]
+def test_the_programs_of_the_release_can_ask_a_daemon_of_today(nodes: Nodes, release: programs.Environment) -> None:
+    host = nodes["two"].host
+    assert "four" in host.run(["smeg-cli", "members", "home"], env=release, timeout=PATIENT).stdout
+    printed = host.run([programs.python(release), "-c", EXAMPLES[NEEDS_DAEMON]], timeout=PATIENT).stdout.splitlines()
+    assert [line.split()[0] for line in printed] == ["two", "unknown-mesh"]
+
+
+def test_the_programs_of_today_can_ask_a_daemon_of_the_release(nodes: Nodes) -> None:
+    host = nodes["one"].host
+    assert "four" in host.run(["smeg-cli", "members", "home"], timeout=PATIENT).stdout
+    printed = host.run([sys.executable, "-c", EXAMPLES[NEEDS_DAEMON]], timeout=PATIENT).stdout.splitlines()
+    assert [line.split()[0] for line in printed] == ["one", "unknown-mesh"]
 
 
 def test_hooks_get_all_variables_of_the_releases(nodes: Nodes) -> None:
@@ -113,7 +110,7 @@ def test_an_upgrade_keeps_interfaces_addresses_and_settings(nodes: Nodes, reques
     today.wait_for_value("all is as before", kept, before, 60)
 
 
-def test_commands_keep_their_exit_statuses_and_fields(upgraded: Nodes, number: int) -> None:
+def test_commands_keep_their_exit_statuses_and_fields(upgraded: Nodes) -> None:
     # A client that has declared its only peer dead during the upgrade answers no ping until it hears that peer again.
     def one_according_to_two() -> tuple[str, str]:
         row = upgraded["two"].members("home")["one"]
@@ -121,7 +118,8 @@ def test_commands_keep_their_exit_statuses_and_fields(upgraded: Nodes, number: i
 
     today.wait_for_value("two hears the new daemon", one_according_to_two, (__version__, "alive"), 60)
     answers = network.answers([upgraded["one"]], office.TOUR)
-    assert lacking_in_answers(answers, RELEASES[number]["office"]["answers"]) == []
+    for number in since(3):
+        assert lacking_in_answers(answers, RELEASES[number]["office"]["answers"]) == []
 
 
 def test_what_the_release_has_set_up_can_be_undone_and_nothing_is_left(upgraded: Nodes) -> None:

@@ -1,4 +1,4 @@
-"""Releases since the third take the documents with which tokens are retired, and find the same members and tags."""
+"""The newest release takes the documents with which tokens are retired, and finds the same members and tags."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from smeg.documents.removes import ExpiredTokens, InviteRevocation
 from tests.local.token_steps import days_later, invite, newcomer, run_job, store
 from tests.local.worlds import formed_mesh
 from tests.released import programs
-from tests.released.kept import since
+from tests.released.kept import NEWEST
 
 pytestmark = pytest.mark.long
 READ = """
@@ -29,8 +29,7 @@ print(json.dumps([ledger.replica.digest.of().hex(), names, tags, ledger.refused]
 """
 
 
-@pytest.mark.parametrize("release", since(3))
-def test_an_older_release_has_the_same_replica(release: int, tmp_path: Path) -> None:
+def test_the_release_has_the_same_replica(tmp_path: Path) -> None:
     world = formed_mesh(2, repair_interval=20.0)
     admin, member = world.hosts
     run_job(world, invite(admin))
@@ -39,7 +38,7 @@ def test_an_older_release_has_the_same_replica(release: int, tmp_path: Path) -> 
     today = store(member)
     assert {ExpiredTokens, InviteRevocation} <= set(map(type, today.replica.admin_documents.values()))
     given = json.dumps([today.mesh, member.runtime.wall(), [raw.hex() for raw in today.documents()]])
-    python = programs.python(programs.install(release, tmp_path))
+    python = programs.python(programs.install(NEWEST, tmp_path))
     done = subprocess.run([python, "-c", READ], input=given, cwd=tmp_path, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     members = ["host1", "host2", "host4"]

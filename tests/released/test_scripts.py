@@ -1,4 +1,5 @@
-"""Today's program passes every scenario script of the library, in today's version and in that of each release."""
+"""Today's program passes every scenario script of the library, in today's version and in that of each release. Only
+those with `speaks: release-3` are refused."""
 
 from __future__ import annotations
 
@@ -12,6 +13,7 @@ from scenarios.script.files import library
 from scenarios.script.model import Script
 from scenarios.script.reading import parse
 from scenarios.script.writing import write
+from smeg.errors import LocalError
 from tests.released.kept import RELEASES, each
 from tests.scenarios.running import failed
 
@@ -23,7 +25,7 @@ LONG = frozenset({
     "two-homes", "udp-blocked", "one-family-only", "peers-lose-each-other", "slow-bridges", "ring-of-meshes",
     "far-away", "state-started-twice", "return-after-a-week", "one-way-partition", "even-split", "flapping-link",
     "rules-in-a-divided-mesh", "bridge-dies-without-a-second", "a-day-of-jobs", "jobs-cut-off",
-    "jobs-beside-release-3", "crowded-peer-has-mishaps", "crowded-peers", "slow-relay", "own-dropout",
+    "crowded-peer-has-mishaps", "crowded-peers", "slow-relay", "own-dropout",
 })  # fmt: skip
 """Scripts that take longest or vary another one. `make test-slow` plays the others, with the first seed."""
 MORE = {
@@ -31,6 +33,7 @@ MORE = {
     "always-late": 56, "crowded-peer-has-mishaps": 64, "all-short-of-time": 24,
 }  # fmt: skip
 """Scripts that need more hosts than `NODES`."""
+REFUSED = "jobs-beside-release-3"
 
 
 def distinct_scripts() -> dict[str, Script]:
@@ -38,8 +41,9 @@ def distinct_scripts() -> dict[str, Script]:
     once."""
     texts = {path.stem: path.read_text() for path in library()}
     for release, name in each("scripts"):
-        if "drawn" not in name and RELEASES[release]["scripts"][name] not in texts.values():
-            texts[f"{name}-of-release-{release}"] = RELEASES[release]["scripts"][name]
+        text = RELEASES[release]["scripts"][name]
+        if "drawn" not in name and name != REFUSED and text not in texts.values():
+            texts[f"{name}-of-release-{release}"] = text
     by_meaning: dict[str, tuple[str, Script]] = {}
     for name, text in texts.items():
         script = parse(text, name)
@@ -61,3 +65,9 @@ def test_all_expectations_hold(name: str, seed: int) -> None:
     nodes = MORE.get(name.partition("-of-release")[0], NODES)
     done, _ = play(Run(SCRIPTS[name], nodes, seed, "simulated"), quiet=True)
     assert failed(done) == []
+
+
+@pytest.mark.parametrize("release", [release for release, name in each("scripts") if name == REFUSED])
+def test_a_script_with_hosts_of_release_3_is_refused_with_the_reason(release: int) -> None:
+    with pytest.raises(LocalError, match=r"release-3.* no longer"):
+        parse(RELEASES[release]["scripts"][REFUSED], REFUSED)

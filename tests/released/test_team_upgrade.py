@@ -1,4 +1,5 @@
-"""A team upgrades from release 8 with its sign-on service, a phone and a userspace member, and rolls one peer back."""
+"""A team with a sign-on service, a phone and a userspace member upgrades from the newest release. One peer rolls
+back."""
 
 import os
 import re
@@ -19,6 +20,7 @@ from tests.daemons.unprivileged import Unprivileged, serve_name
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, control_socket, form_mesh, wait_for, wait_for_value
 from tests.measuring.release import launcher, released
+from tests.released.kept import NEWEST
 from tests.released.programs import python
 from tests.sso.provider import adapt_to_authlib
 from tests.sso.site import Site, Visitor
@@ -27,11 +29,11 @@ from tests.sso.site import Site, Visitor
 @pytest.fixture
 def release():
     need("go")
-    with released(8) as environment:
+    with released(NEWEST) as environment:
         folder = Path(python(environment)).parents[1]
         folder.chmod(0o755)
-        argv = ["go", "build", "-o", folder / "bin/smeg-netstack", "./netstack"]
-        source = folder / "source/smeg/edges/packaging/locks"
+        argv = ["go", "build", "-o", folder / "bin/smeg-netstack", "."]
+        source = folder / "source/smeg/edges/netstack/go"
         subprocess.run(argv, cwd=source, env={**os.environ, "CGO_ENABLED": "0"}, check=True)
         yield environment
 

@@ -10,7 +10,7 @@ from tests.helpers.left_out import need
 from tests.helpers.nodes import make_world
 from tests.released import programs, workstation
 from tests.released.comparing import lacking_in_answers
-from tests.released.kept import RELEASES, since
+from tests.released.kept import NEWEST, RELEASES, since
 from tests.released.network import PATIENT, until
 
 
@@ -24,11 +24,10 @@ def test_commands_keep_their_exit_statuses_and_fields() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("release", since(6))
-def test_up_the_sign_in_and_the_code_work_after_an_upgrade(release: int, tmp_path: Path) -> None:
+def test_up_the_sign_in_and_the_code_work_after_an_upgrade(tmp_path: Path) -> None:
     need("curl", "nft")
     with make_world() as world:
-        nodes = workstation.make(world, programs.install(release, tmp_path))
+        nodes = workstation.make(world, programs.install(NEWEST, tmp_path))
         before = workstation.play(nodes)
         server, laptop, newcomer = nodes.values()
         server.daemon.terminate()

@@ -1,5 +1,5 @@
-"""A mesh upgrades from release 9 while pings flow, and then uses an alert, a service and exit exceptions. The member
-that has all three is rolled back and upgraded again.
+"""A mesh of the newest release, with an alert, a service and exit exceptions, upgrades host by host while pings flow.
+The member that has all three is rolled back and upgraded again.
 
 `hub` is the admin and the exit node, and `web` a second peer. The clients `laptop` and `desktop` have no direct path,
 so a peer relays their packets. `nas` is there to go offline. `pytest -s` prints the pings that each step has lost.
@@ -20,9 +20,10 @@ from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, all_at_once, form_mesh, wait_for, wait_for_value, wait_until_all_alive
 from tests.measuring.release import launcher
 from tests.released import programs
+from tests.released.kept import NEWEST, VERSIONS
 
 MESH = "home"
-OLD_VERSION = "1.8.0"
+OLD_VERSION = VERSIONS[NEWEST]
 EXCEPTED = (WEB_4, WEB_6)
 NOT_EXCEPTED = ("203.0.113.80", "2001:db8:81::80")
 SERVICE_PORT = 8000
@@ -74,13 +75,16 @@ class Mesh:
         all_at_once(lambda node=node: node.start(*release) for node in self.nodes)
         form_mesh(self.nodes, MESH)
         wait_until_all_alive(self.nodes, MESH)
-        self.hub.host.run([*release, "smeg-cli", "ipv4", "on"])
-        self.hub.host.run([*release, "smeg-cli", "exit", "offer"])
+        self.run_in_release(self.hub, "ipv4", "on")
+        self.run_in_release(self.hub, "exit", "offer")
         wait_for("the exit node is known", lambda: self.laptop.call("exits")["exits"] != [], 20)
-        self.laptop.host.run([*release, "smeg-cli", "exit", "use", "hub"])
+        self.run_in_release(self.laptop, "exit", "use", "hub", *(f"--except={address}" for address in EXCEPTED))
         self._flows = self._start_pings()
         """The pings by their sender, their receiver and its address. The receiver is None for the internet."""
         self._handshakes = self._latest_handshakes()
+
+    def run_in_release(self, node, *argv):
+        node.host.run([*self._release, "smeg-cli", *argv])
 
     def _start_pings(self):
         flows = [(self.laptop, None, address) for address in NOT_EXCEPTED]
@@ -176,52 +180,49 @@ def settings(node):
 @pytest.mark.timeout(900)
 def test_an_upgrade_and_a_rollback_keep_the_tunnels_and_the_settings(world, tmp_path):
     need("curl")
-    mesh = Mesh(world, launcher(programs.install(9, tmp_path)))
+    mesh = Mesh(world, launcher(programs.install(NEWEST, tmp_path)))
     hub, web, laptop, desktop, nas = mesh.nodes
     assert {row["version"] for row in hub.members(MESH).values()} == {OLD_VERSION}
-    for node in (desktop, hub, laptop, web, nas):
-        mesh.upgrade(node)
-
-    mesh.wait_until_laptop_appears_as(hub, EXCEPTED)
-    laptop.cli("exit", "use", "hub", *(f"--except={address}" for address in EXCEPTED))
     mesh.wait_until_exceptions_apply()
 
     webhook = Webhook(mesh.internet)
-    laptop.cli("notify", "add", url(NOT_EXCEPTED[0], "topic"), "--watch", "nas", "--after", "10s")
+    mesh.run_in_release(laptop, "notify", "add", url(NOT_EXCEPTED[0], "topic"), "--watch", "nas", "--after", "10s")
     nas.stop()
 
-    # The service fails over to `laptop`, so that the rollback takes away the provider in use.
     web_server = start_web_server(web)
-    hub.ask("name", "add", "wiki", "--served-by=web", "--served-by=laptop", f"--port={SERVICE_PORT}")
+    mesh.run_in_release(hub, "name", "add", "wiki", "--served-by=web", f"--port={SERVICE_PORT}")
     address = mesh.service()["address"]
     mesh.wait_until_served_by(web, address)
     start_web_server(laptop)
-    mesh.wait_for_healthy_providers(web, laptop)
-    web_server.kill9()
-    mesh.wait_until_served_by(laptop, address)
-    web_server = start_web_server(web)
+    providers = ("--served-by=web", "--served-by=laptop")
+    mesh.run_in_release(hub, "name", "add", "wiki", *providers, f"--port={SERVICE_PORT}", "--replace")
     mesh.wait_for_healthy_providers(web, laptop)
     wait_for_value("the alerts", lambda: webhook.alerts("topic"), [OUTAGE], 60)
     wait_for("the alert counts as sent", lambda: settings(laptop)["webhooks"][0]["watched"][0]["reported"], 10)
     before = settings(laptop)
 
-    # The release uses the service without providing it, ignores the exceptions, and knows nothing of alerts.
+    def wait_until_all_works():
+        wait_for_value("the settings", lambda: settings(laptop), before, 20)
+        mesh.wait_until_exceptions_apply()
+        mesh.wait_for_healthy_providers(web, laptop)
+
+    for node in (desktop, hub, laptop, web):
+        mesh.upgrade(node)
+        wait_until_all_works()
+
     mesh.roll_back(laptop)
-    mesh.wait_for_healthy_providers(web)
-    mesh.wait_until_served_by(web, address)
-    mesh.wait_until_laptop_appears_as(hub, EXCEPTED)
-    mesh.wait_until_laptop_appears_as(hub, NOT_EXCEPTED)
+    wait_until_all_works()
+    web_server.kill9()
+    mesh.wait_until_served_by(laptop, address)
+    start_web_server(web)
     assert (laptop.problems(), webhook.alerts("topic")) == ([], [OUTAGE])
 
     mesh.upgrade(laptop)
-    wait_for_value("the settings", lambda: settings(laptop), before, 20)
+    wait_until_all_works()
     # Only now has this daemon seen `nas` offline. After an earlier return, it would wait for `UNCONFIRMED_SECONDS`.
     nas.start()
-    mesh.wait_until_exceptions_apply()
-    mesh.wait_for_healthy_providers(web, laptop)
-    web_server.kill9()
-    mesh.wait_until_served_by(laptop, address)
     # `laptop` still knows that it has reported the outage, so it reports only the recovery.
     wait_for_value("the alerts", lambda: webhook.alerts("topic"), [OUTAGE, RECOVERY], 60)
+    assert {row["version"] for row in laptop.members(MESH).values()} == {__version__}
     assert laptop.problems() == []
     mesh.check_lost_pings("the end")

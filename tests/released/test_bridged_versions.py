@@ -1,53 +1,33 @@
-"""Daemons of all releases and of today work together in two bridged meshes, with real WireGuard. Then the old ones are
-upgraded. `test_mixed_versions.py` is the short form of this, with the newest release."""
+"""Daemons of the newest release and of today work together in two bridged meshes, with real WireGuard. Then the old
+ones are upgraded. The tests build on each other."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from functools import partial
-from pathlib import Path
 
 import pytest
 
-from smeg.gossip_versions import VERSION
+from smeg import __version__
 from tests.helpers.nodes import make_world, wait_for_value
 from tests.released import network, programs
 from tests.released.comparing import lacking_in_answers
-from tests.released.examples import EXAMPLES, NEEDS_DAEMON
-from tests.released.kept import PROTOCOLS, RELEASES
-from tests.released.network import PATIENT, Node, settle, side_by_side, until
+from tests.released.kept import NEWEST, RELEASES, VERSIONS
+from tests.released.network import Node, settle, side_by_side, until
 
 pytestmark = pytest.mark.long
 
-OLD = (
-    {"one": 2, "two": 1, "four": 1, "five": 2},
-    {"one": 3, "two": 2, "four": 1, "five": 3},
-    {"one": 4, "two": 3, "four": 2, "five": 1},
-    {"one": 5, "two": 4, "four": 3, "five": 2},
-    {"one": 6, "two": 5, "four": 4, "five": 3},
-    {"one": 7, "two": 6, "four": 5, "five": 4},
-)
-"""The releases with which some hosts start: the founder of a mesh, a bridge, a client, and a host that is evicted. The
-others run today's version."""
-Environments = Mapping[int, programs.Environment]
+OLD = ("one", "two", "four", "five")
+"""The hosts that start with the release: the founder of a mesh, a bridge, a client, and a host that is evicted."""
 
 
 @pytest.fixture(scope="module")
-def releases(tmp_path_factory: pytest.TempPathFactory) -> Environments:
-    return {release: programs.install(release, tmp_path_factory.mktemp(f"release-{release}")) for release in RELEASES}
-
-
-@pytest.fixture(scope="module", params=OLD, ids=lambda old: "-".join(map(str, old.values())))
-def old(request: pytest.FixtureRequest) -> Mapping[str, int]:
-    return request.param
-
-
-@pytest.fixture(scope="module")
-def nodes(releases: Environments, old: Mapping[str, int]) -> Iterator[Mapping[str, Node]]:
+def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str, Node]]:
     """The hosts, after both meshes have been formed and have settled."""
+    release = programs.install(NEWEST, tmp_path_factory.mktemp("release"))
     with make_world() as world:
-        made = network.make(world, {name: releases[release] for name, release in old.items()})
-        # The first daemon of each release compiles its source, and the second one need not.
+        made = network.make(world, dict.fromkeys(OLD, release))
+        # The first daemons of the release compile its source, and the others need not.
         for names in (("one", "two", "three"), ("four", "five")):
             side_by_side(*(made[name].start for name in names))
         network.play(made)
@@ -55,7 +35,7 @@ def nodes(releases: Environments, old: Mapping[str, int]) -> Iterator[Mapping[st
 
 
 @pytest.fixture(scope="module")
-def upgraded(nodes: Mapping[str, Node], old: Mapping[str, int]) -> Mapping[str, Node]:
+def upgraded(nodes: Mapping[str, Node]) -> Mapping[str, Node]:
     """The same hosts, after all have been restarted with today's version."""
 
     def upgrade(node: Node) -> None:
@@ -63,7 +43,7 @@ def upgraded(nodes: Mapping[str, Node], old: Mapping[str, int]) -> Mapping[str, 
         node.env = None
         node.start()
 
-    side_by_side(*(lambda name=name: upgrade(nodes[name]) for name in old))
+    side_by_side(*(lambda name=name: upgrade(nodes[name]) for name in OLD))
     settle(nodes["one"], "home", 4)
     return nodes
 
@@ -88,27 +68,16 @@ def test_each_reaches_all_others(nodes: Mapping[str, Node]) -> None:
     all_ping(nodes)
 
 
-def test_the_protocol_version_of_each_member_is_known(nodes: Mapping[str, Node], old: Mapping[str, int]) -> None:
-    def protocols() -> dict[str, int]:
-        return {name: row["protocol"] for name, row in nodes["three"].members("home").items()}
+def test_the_version_of_each_member_is_known(nodes: Mapping[str, Node]) -> None:
+    def versions() -> dict[str, str]:
+        return {name: row["version"] for name, row in nodes["three"].members("home").items()}
 
-    expected = {name: PROTOCOLS[old[name]] for name in ("one", "two", "four")} | {"three": VERSION}
-    wait_for_value("the protocols", protocols, expected, 30)
+    expected = dict.fromkeys(("one", "two", "four"), VERSIONS[NEWEST]) | {"three": __version__}
+    wait_for_value("the versions", versions, expected, 30)
 
 
 def test_a_node_that_an_old_and_a_new_admin_evicted_is_in_no_mesh(nodes: Mapping[str, Node]) -> None:
     until("five has noticed", lambda: nodes["five"].call("list-meshes")["meshes"] == [])
-
-
-def test_the_programs_of_each_version_can_ask_the_daemons_of_the_others(
-    nodes: Mapping[str, Node], releases: Environments
-) -> None:
-    for name, env in (("one", None), ("two", None), *(("three", env) for env in releases.values())):
-        printed = nodes[name].host.run(["smeg-cli", "members", "home"], env=env, timeout=PATIENT).stdout
-        assert "four" in printed
-    for env in releases.values():
-        python = [programs.python(env), "-c", EXAMPLES[NEEDS_DAEMON]]
-        assert nodes["three"].host.run(python, timeout=PATIENT).stdout.startswith("three ")
 
 
 def test_an_old_and_a_new_daemon_come_back_after_a_kill(nodes: Mapping[str, Node]) -> None:
@@ -132,14 +101,15 @@ def test_an_upgrade_in_place_keeps_ids_addresses_and_aliases(
     upgraded = request.getfixturevalue("upgraded")
 
     def knows(node: Node) -> bool:
-        return identities(node) == before and {row["protocol"] for row in node.members("home").values()} == {VERSION}
+        versions = {row["version"] for row in node.members("home").values()}
+        return identities(node) == before and versions == {__version__}
 
     for name in ("one", "two", "three", "four"):
-        until(f"{name} knows all and what they speak", lambda: knows(upgraded[name]))  # noqa: B023
+        until(f"{name} knows all and their versions", lambda: knows(upgraded[name]))  # noqa: B023
     all_ping(upgraded)
 
 
-def test_commands_keep_their_exit_statuses_and_fields(upgraded: Mapping[str, Node], old: Mapping[str, int]) -> None:
+def test_commands_keep_their_exit_statuses_and_fields(upgraded: Mapping[str, Node]) -> None:
     # Some fields only exist after a key has been replaced.
     network.administer(upgraded)
 
@@ -149,17 +119,11 @@ def test_commands_keep_their_exit_statuses_and_fields(upgraded: Mapping[str, Nod
         return seen["address"] == own["address"] and "preshared_key_age" in seen
 
     network.until("one and four agree on a preshared key again", new_key_has_preshared_key)
-    today = network.answers([upgraded["one"], upgraded["three"]], network.TOUR_2)
-    # A mesh has no IPv4 addresses if a release before the third has made it.
-    for release in range(1, old["one"] + 1):
+    today = network.answers([upgraded["one"], upgraded["three"]], network.TOUR)
+    for release in RELEASES:
         assert lacking_in_answers(today, RELEASES[release]["answers"]) == []
 
 
 def test_hooks_get_all_variables_of_the_releases(upgraded: Mapping[str, Node]) -> None:
     lines = (upgraded["one"].host.folder / "hook").read_text().splitlines()
     assert {line.partition("=")[0] for line in lines} >= {name for kept in RELEASES.values() for name in kept["hook"]}
-
-
-@pytest.mark.parametrize("release", RELEASES)
-def test_the_documented_examples_work_in_a_release(release: int, releases: Environments, tmp_path: Path) -> None:
-    programs.run_examples(releases[release], tmp_path)

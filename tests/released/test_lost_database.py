@@ -1,4 +1,4 @@
-"""A node gets its lost documents back from a member of any release, although no release knows about losses."""
+"""A node gets its lost documents back from a member of the newest release."""
 
 from __future__ import annotations
 
@@ -8,17 +8,16 @@ import pytest
 
 from tests.helpers.nodes import make_world
 from tests.released import programs
-from tests.released.kept import newest_first
+from tests.released.kept import NEWEST
 from tests.released.network import Node, side_by_side, until
 
 pytestmark = pytest.mark.long
 
 
-@pytest.mark.parametrize("release", newest_first())
-def test_an_older_member_ends_the_loss(release: int, tmp_path: Path) -> None:
+def test_an_older_member_ends_the_loss(tmp_path: Path) -> None:
     with make_world() as world:
         backend = world.wireguard()
-        old = Node(world.host("old"), backend, programs.install(release, tmp_path))
+        old = Node(world.host("old"), backend, programs.install(NEWEST, tmp_path))
         new = Node(world.host("new"), backend)
         side_by_side(old.start, new.start)
         old.ask("new-mesh", "home")

@@ -1,0 +1,91 @@
+"""Real phones at peers of the newest release and of today."""
+
+import pytest
+
+from smeg.edges.disk.mesh_folder import MeshFolder
+from tests.daemons.phones import Phone
+from tests.helpers.many_devices import LISTED, with_many_devices
+from tests.helpers.nodes import Node, form_mesh, make_world, wait_for, wait_for_value
+from tests.measuring.release import launcher
+from tests.released import programs
+from tests.released.kept import NEWEST
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture(scope="module")
+def release(tmp_path_factory):
+    return launcher(programs.install(NEWEST, tmp_path_factory.mktemp("release")))
+
+
+@pytest.fixture
+def world():
+    """Each test has hosts of its own."""
+    with make_world() as made:
+        yield made
+
+
+@pytest.mark.parametrize("command", [("evict", "phone"), ("device", "remove", "phone")], ids=" ".join)
+def test_a_device_that_an_admin_of_today_evicts_loses_its_tunnel_at_a_peer_of_the_release(world, release, command):
+    admin, old = nodes = [Node(world.host(name), world.wireguard()) for name in ("admin", "old")]
+    admin.start()
+    old.start(*release)
+    form_mesh(nodes, "home")
+    phone = Phone(world)
+    phone.scan(old, "home")
+    wait_for("the phone reaches the admin", lambda: phone.pings(admin.address("home")), 30)
+    (device,) = admin.call("list-devices", mesh="home")["devices"]
+    assert device["wireguard"] in old.wireguard_peers()
+
+    admin.cli(*command)
+    wait_for("its tunnel is gone", lambda: device["wireguard"] not in old.wireguard_peers(), 30)
+    assert [phone.pings(node.address("home")) for node in nodes] == [False, False]
+
+    old.stop()
+    old.start(*release)
+    wait_for("the peers reach each other again", lambda: old.pings(admin.address("home")), 30)
+    assert device["wireguard"] not in old.wireguard_peers()
+
+
+def test_an_unlisted_device_survives_a_rollback_and_a_restore(world, release):
+    peer, old = nodes = [Node(world.host(name), world.wireguard()) for name in ("peer", "old")]
+    peer.start()
+    old.start(*release)
+    form_mesh(nodes, "home")
+    key, phone = peer.key(), Phone(world)
+    peer.stop()
+    folder = MeshFolder(next((peer.host.folder / "state/meshes").iterdir()))
+    folder.commit(folder.describe(with_many_devices(folder.load()[0], key, LISTED + 1)))
+
+    def sees(node, count):
+        # A mesh lists its devices before it accepts commands.
+        wait_for_value(
+            "its state", lambda: [row["state"] for row in node.call("list-meshes")["meshes"]], ["active"], 30
+        )
+        wait_for_value("devices", lambda: len(node.call("list-devices", mesh="home")["devices"]), count, 30)
+
+    def works():
+        phone.up(made["configuration"])
+        for address in (peer.address("home"), peer.ipv4_of("home", "peer")):
+            wait_for("the phone has access", lambda address=address: phone.pings(address), 30)
+
+    peer.start()
+    sees(peer, LISTED + 1)
+    made = phone.scan(peer, "home")
+    sees(old, LISTED + 2)
+    works()
+
+    for version in (release, ()):
+        peer.stop()
+        peer.start(*version)
+        sees(peer, LISTED + 2)
+        works()
+
+    (peer.host.folder / "secret").write_text("a long passphrase")
+    peer.cli("backup", "saved", "--passphrase-file", "secret")
+    peer.stop()
+    peer.host.run(["rm", "-r", "state"])
+    peer.cli("restore", "saved", "--passphrase-file", "secret", "--config", "node.yaml")
+    peer.start()
+    sees(peer, LISTED + 2)
+    works()
