@@ -11,7 +11,6 @@ from typing import Any
 from scenarios.real.hosts import World
 from tests.helpers.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 from tests.measuring.processes import processor_seconds, resident_mib
-from tests.measuring.release import launcher, released
 
 MESH = "home"
 IDLE_SECONDS = 30
@@ -54,12 +53,10 @@ class Clients:
 
 
 def measure(count: int) -> Iterator[tuple[str, str]]:
-    with released(8) as release, make_world() as world:
-        names = ("peer", "spare", "server", "old")
-        peer, spare, server, old = nodes = [
-            Node(world.host(name), world.wireguard(), heartBeatInterval=None) for name in names
-        ]
-        all_at_once([peer.start, spare.start, server.start, lambda: old.start(*launcher(release))])
+    with make_world() as world:
+        names = ("peer", "spare", "server")
+        peer, _, server = nodes = [Node(world.host(name), world.wireguard(), heartBeatInterval=None) for name in names]
+        all_at_once(node.start for node in nodes)
         form_mesh(nodes, MESH)
         assert peer.daemon is not None
         pid = peer.daemon.pid
@@ -90,7 +87,6 @@ def measure(count: int) -> Iterator[tuple[str, str]]:
         peer.host.run(["ip", "link", "set", "eth0", "down"])
         clients.switch_to("spare_configuration")
         yield "all reach it through the spare", f"{clients.wait_until_all_reach(target):.1f} s after the last switch"
-        yield "a member with 1.7.0", f"sees {len(_devices(old))} devices; problems: {old.problems()}"
 
 
 def _devices(node: Node) -> Any:
