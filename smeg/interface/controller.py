@@ -9,7 +9,7 @@ retried after 5 s, but a lost interface is created again at once, with a backoff
 case another process has changed it.
 
 The pause between plans grows with the mesh: a node that joins learns of thousands of members within a second
-or two, and with members of older versions each plan has to look at all of them.
+or two, and while relays decrypt, each plan has to look at all of them.
 """
 
 from __future__ import annotations

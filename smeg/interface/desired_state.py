@@ -83,7 +83,7 @@ def member_peers(
 
 
 def _gets_ipv4_directly(view: View, hops: Hops, neighbour: NodeKey) -> bool:
-    """Whether the neighbour is live and gets its packets directly. Older relays decrypt, and forward only IPv6."""
+    """Whether the neighbour is live and gets its packets directly. Relays that decrypt forward only IPv6."""
     return neighbour not in view.pruned and hops.via(neighbour) == neighbour
 
 

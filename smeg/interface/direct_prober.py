@@ -37,10 +37,7 @@ class DirectProber:
     def update(self, now: float) -> None:
         """Probe the members that await a direct path, and those on TCP that answer by UDP again."""
         planner = self._planner
-        # A member that has initiated TCP probes this node. Up to release 1.3, its probes do not identify their sender.
-        tcp_initiators = planner.wireguard_keys(planner.tcp.accepted).values()
-        answer_only: tuple[Endpoint, ...] = ()
-        targets = dict.fromkeys(tcp_initiators, answer_only)
+        targets: dict[bytes, tuple[Endpoint, ...]] = {}
         # The order decides that of the probes, so it must not depend on the hash seed.
         probed = sorted(self.awaiting_direct_path() | self._udp.answering_by_udp)
         for key, wireguard in planner.wireguard_keys(probed).items():
@@ -71,8 +68,8 @@ class DirectProber:
     def restart_standby_tunnel(self) -> None:
         """When a client starts to try a direct path to its backup (standby) relay, restart their tunnel.
 
-        Older versions need a handshake to prove that path. But the idle tunnel may have lost its session unnoticed, and
-        the relay cannot start a new one through the client's NAT.
+        Where relays decrypt, only a handshake proves that path. But the idle tunnel may have lost its session
+        unnoticed, and the relay cannot start a new one through the client's NAT.
         """
         planner = self._planner
         planned = self._interface.planned

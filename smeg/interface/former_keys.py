@@ -57,7 +57,7 @@ def former_peers(
             changed[former.wireguard] = WgPeer(former.wireguard, (former_prefix,), endpoint, current.keepalive)
             continue
 
-        # An older relay decrypts and routes this member's packets, so it gets those to the former address, too.
+        # A relay that decrypts this member's packets also routes them, so it gets those to the former address, too.
         next_hop = members.get(hops.to.get(key, key))
         relay = peer(next_hop.certified.wireguard) if next_hop is not None else None
         if relay is not None and current_prefix in relay.allowed_ips:

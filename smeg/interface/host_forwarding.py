@@ -21,7 +21,7 @@ class HostForwarding:
 
     def report(self, view: View) -> list[Message]:
         is_relay = self._relays_for_peers or bool(view.members.clients)
-        # Relays forward encrypted packets without IP forwarding. Only older versions need them decrypted.
+        # Relays forward encrypted packets without IP forwarding. Only those that decrypt need it.
         decrypts = is_relay and bool(view.members.decrypting_relays)
         has_devices = bool(view.static_clients or view.standby_keys)  # Served here, or able to fail over to this node.
         is_needed = not view.is_client and (self._is_bridge or decrypts or has_devices)

@@ -463,7 +463,7 @@ class TunnelMonitor:
             interface.send_keepalives(drift.stuck_on_closed_tcp(view, closed, stats, interface.planned))
 
     def _decrypted_by_relays(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
-        """Those that run an older version, or are clients whose relay cannot forward encrypted packets."""
+        """Those that are clients of a relay without `NET_RAW`."""
         return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).relays_decrypt, keys))
 
     def _diagnoses(self) -> Mapping[NodeKey, Diagnosis]:
@@ -498,9 +498,9 @@ class TunnelMonitor:
     def _update_udp_restored(self, now: float) -> None:
         restored = self._planner.wireguard_keys(self._udp_tests.answering_by_udp - self._udp_restored)
         if restored and self.port.is_usable:
-            # Large packets have to get through, too. Members of an older version do not answer probes.
-            older = self._decrypted_by_relays(restored)
-            restored = {key: wg for key, wg in restored.items() if wg in self._probes.answered or key in older}
+            # Large packets have to get through, too. Where relays decrypt, a handshake replaces the probes.
+            decrypted = self._decrypted_by_relays(restored)
+            restored = {key: wg for key, wg in restored.items() if wg in self._probes.answered or key in decrypted}
         if restored:
             self._udp_restored |= restored.keys()
             self._searches.retry_by(self._searches.pending, now)

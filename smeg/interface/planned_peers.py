@@ -8,7 +8,7 @@ The result is always equal to that of `desired_state.py`. *Neighbours* are the m
   this node as a client's standby relay, or become the relay of a client whose record lists no live one.
 
 The cache is rebuilt for all members if this node itself changes, or if a client's own relays do. No cache is kept
-(`_plan_without_cache`) while relays of older versions decrypt packets, or two members claim one key or address.
+(`_plan_without_cache`) while relays without `NET_RAW` decrypt packets, or two members claim one key or address.
 A *peer* is a member with that role. WireGuard's entries are `wg_peers`.
 """
 

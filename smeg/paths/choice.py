@@ -14,7 +14,7 @@ The interface's planner and the commands `why` and `status` all call `choose_pat
 
 WireGuard roams: it replies to where the last packet came from. If it was observed at another endpoint than it was
 given, the observed one decides. A TCP tunnel has a local port (`tcp`), which is `chosen_tcp` if this node initiated it.
-Relays forward encrypted packets (`hops.relayed`), except that older versions decrypt and route them (`hops.via`).
+Relays forward encrypted packets (`hops.relayed`), or without `NET_RAW` decrypt and route them (`hops.via`).
 """
 
 from __future__ import annotations

@@ -2,7 +2,9 @@
 
 Each pair of members has an end-to-end WireGuard tunnel. Where there is no direct path, a relay forwards its encrypted
 packets. All nodes derive the same relay and standby relay for a client from the members and their liveness
-(`relays.py`). A *detour* is an agreed path between two peers through a third one. Older relays have to decrypt.
+(`relays.py`). A *detour* is an agreed path between two peers through a third one. Relays without `NET_RAW` have to
+decrypt (`decrypting/`).
+
 The resulting `Hops` has this node's WireGuard peers (`neighbours`), the far end of the tunnel that encrypts the packets
 to each member (`to`), and the relay of each tunnel that needs one (`relayed`).
 """
@@ -16,8 +18,8 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.model.membership.members import Members
+from smeg.paths.decrypting.hops import with_decrypted_clients
 from smeg.paths.hops import Hops
-from smeg.paths.older.hops import with_older_members
 from smeg.paths.relays import Relays
 
 
@@ -81,10 +83,10 @@ class DerivedPaths:
             return hops
         direct_clients, _ = self._paths_to_clients(self._members.clients)
         kept_open = self._hole_punched | direct_clients
-        return with_older_members(hops, decrypted, self._own, self._members, self._pruned, self._agreed, kept_open)
+        return with_decrypted_clients(hops, decrypted, self._own, self._members, self._pruned, self._agreed, kept_open)
 
     def hops_to(self, keys: Collection[NodeKey]) -> Hops:
-        """The paths to these nodes, ignoring that older relays decrypt. `hops` corrects that: see `needs_full_plan`."""
+        """The paths to these nodes, ignoring that some relays decrypt. `hops` corrects that: see `needs_full_plan`."""
         return self._hops_from_client(keys) if self._own.role is Role.CLIENT else self._hops_from_peer(keys)
 
     def _hops_from_client(self, keys: Collection[NodeKey]) -> Hops:

@@ -14,7 +14,7 @@ class Hops(Struct, frozen=True):
     neighbours: AbstractSet[NodeKey]
     """The members that are WireGuard peers of this node. Dead clients are included, but get no packets."""
     to: Mapping[NodeKey, NodeKey]
-    """Member → the neighbour whose tunnel gets its packets: the member itself, or an older relay that decrypts."""
+    """Member → the neighbour whose tunnel gets its packets: the member itself, or a relay that decrypts."""
     default: NodeKey | None = None
     """The neighbour that gets the packets to all other members. Only clients with relays that decrypt have one."""
     relayed: Mapping[NodeKey, NodeKey] = field(default_factory=dict)

@@ -54,7 +54,7 @@ class View(Struct, frozen=True, dict=True):
     down: frozenset[NodeKey] = frozenset()
     """Members whose daemon is down while the host is up."""
     blocked: frozenset[IPv6Network] = frozenset()
-    """The addresses of expired devices that an older peer still serves."""
+    """The addresses of expired devices that an unsupported peer may still serve."""
 
     def state_of(self, member: NodeKey) -> PathState:
         return self.states.get(member, DEFAULT_STATE)

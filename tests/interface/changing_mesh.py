@@ -63,7 +63,7 @@ class Names:
 
 
 class ChangingMesh:
-    """`has_oddities`: whether members may run older versions, fail to relay, or claim the keys of others."""
+    """`has_oddities`: whether members may lack `NET_RAW`, or claim the keys of others."""
 
     def __init__(self, seed: int, role: Role, size: int, has_oddities: bool = False) -> None:
         self.random = Random(seed)
@@ -169,13 +169,11 @@ class ChangingMesh:
         member, kind = self.members.get(self._other()), self.random.randrange(6)
         if member is None or kind > 2:
             for key in self.members.decrypting_relays:
-                self._set_record(key, relays=True, protocol=members(2)[OTHER.key].record.protocol)
+                self._set_record(key, relays=True)
             for key, each in self.members.items():
                 if key != self.own and self.members.has_key_collisions:
                     self.set_member(key, self._with_key(each, self.random.randbytes(32)))
-        elif kind == 0:
-            self._set_record(member.key, protocol=self.random.choice((1, 5)))
-        elif kind == 1:
+        elif kind < 2:
             self._set_record(member.key, relays=False)
         else:
             self.set_member(member.key, self._with_key(member, self.members[self._anybody()].certified.wireguard))

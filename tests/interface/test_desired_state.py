@@ -19,7 +19,7 @@ from smeg.model.membership.members import Members
 from smeg.model.membership.rings import Rings
 from smeg.model.routes.load_balancing import ALL_PARTS, prefixes
 from smeg.model.tunnels.interface import InterfaceState
-from smeg.paths.older.hops import older_hops
+from smeg.paths.decrypting.hops import hops_by_decrypting
 from smeg.paths.relays import relays_of
 from smeg.paths.view import View
 from smeg.replacing import replace
@@ -141,7 +141,7 @@ def test_each_prefix_belongs_to_one_peer_and_follows_its_members_address(
     me = known[nodes()[own].key]
     state = device(nodes()[own], known, pruned, behind)
     owners = allowed(state)
-    hops = older_hops(me, known, pruned, {})
+    hops = hops_by_decrypting(me, known, pruned, {})
     assert set(state.peers) == {known[key].certified.wireguard for key in hops.neighbours}
     for key, through in hops.to.items():
         assert owners[IPv6Network(known[key].address)] == known[through].certified.wireguard

@@ -67,8 +67,8 @@ class RandomNetwork:
         pairs = [frozenset(pair) for pair in combinations(self.hosts, 2)]
         self.cut = {pair for pair in pairs if random.random() < 0.15}
         """Pairs of hosts between which all UDP packets are lost."""
-        self.old: frozenset[str] = frozenset()
-        """Hosts that run an older version."""
+        self.decrypting: frozenset[str] = frozenset()
+        """Hosts without `NET_RAW`."""
         while not self.has_relays():
             self.cut = {pair for pair in pairs if random.random() < 0.15}
 
@@ -114,8 +114,8 @@ class RandomNetwork:
 
     def _may_fail(self, one: str, other: str) -> bool:
         """Whether one host is a peer and the other a client whose relay the first may reach only through a third peer.
-        If their versions differ, these relays may not agree on the path."""
-        if not self.old or self.kind(one) not in PEERS or self.kind(other) in PEERS:
+        If some of them decrypt, these relays may not agree on the path."""
+        if not self.decrypting or self.kind(one) not in PEERS or self.kind(other) in PEERS:
             return False
         peers = [host for host in self.hosts if self.kind(host) in PEERS and host != one]
         return not all(self.is_direct(one, peer) for peer in peers)

@@ -13,7 +13,6 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, OwnRecord
 from smeg.model.membership.members import Members
 from smeg.paths.view import View
-from smeg.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeStore, grant, older
 
 MESH = MadeMesh("carriers")
@@ -54,19 +53,12 @@ def first_endpoint(members: Sequence[Member]) -> list[Endpoint | None]:
     return [next(iter(member.record.wireguard), None) for member in members]
 
 
-OLD = older(everybody(), everybody())
+ALL_DECRYPT = older(everybody(), everybody())
 """A mesh in which all relays decrypt."""
-
-
-def in_groups(old: frozenset[int], unable: frozenset[int]) -> Members:
-    """The members. Some run an older version, and some can relay only what they decrypt."""
-    members = older(everybody(), keys(old))
-    changed = {key: replace(members[key], record=replace(members[key].record, relays=False)) for key in keys(unable)}
-    return members.change(changed)
-
-
 SOME = st.frozensets(st.integers(0, PEERS + CLIENTS - 1))
-ANY_AGE = st.one_of(st.just(everybody()), st.just(OLD), st.builds(in_groups, SOME, SOME))
+ANY_RELAYS = st.one_of(
+    st.just(everybody()), st.just(ALL_DECRYPT), SOME.map(lambda some: older(everybody(), keys(some)))
+)
 
 
 def keys(numbers: frozenset[int]) -> frozenset[NodeKey]:

@@ -7,8 +7,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.errors import RemoteError
-from smeg.gossip_versions import Since
-from smeg.model.membership.record_settings import MeshSettings
 from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.path_state import Cause, Diagnosis
 from smeg.paths.agreements.sequence_numbers import SequenceNumbers
@@ -151,13 +149,3 @@ def test_no_port_is_named_for_a_peer_in_another_address_family():
     stage = started_stage({"open": 1, "old": 1, "new": 1}, seed=0)
     assert talk(stage, [("new-1", "old-1")], 20.0) == []
     assert "old-1 has no known endpoint in an address family" in said(stage, "new-1", "old-1")[0]
-
-
-@pytest.mark.slow
-def test_nothing_is_claimed_about_an_older_member(monkeypatch: pytest.MonkeyPatch):
-    made = MeshSettings.own_record
-    older = Since.TUNNEL_TESTS - 1
-    monkeypatch.setattr(MeshSettings, "own_record", lambda *given: replace(made(*given), protocol=older))
-    stage = started_stage({"open": 3}, seed=0)
-    block(stage, "open-1", "open-2")
-    assert "open-2 runs an older release, which cannot tell" in said(stage, "open-1", "open-2")[0]

@@ -13,14 +13,14 @@ from smeg.paths.view import View
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK
 from tests.paths.agreements import states
-from tests.paths.sample_members import ANY_AGE, NOBODY, clients, first_endpoint, peers, view_of
+from tests.paths.sample_members import ANY_RELAYS, NOBODY, clients, first_endpoint, peers, view_of
 
 
 @st.composite
 def agreements(draw: st.DrawFn) -> tuple[View, dict[NodeKey, NodeKey]]:
     """A node, and its possible agreements: tunnels where one end is a client, and relays between peers."""
     own = draw(st.sampled_from(peers() + clients()))
-    members = draw(ANY_AGE)
+    members = draw(ANY_RELAYS)
     derived = DerivedPaths(members[own], members, NOBODY, {}, ()).hops()
     direct = [key for key in peers() + clients() if key != own and derived.first_hop(key) != key]
     agreed = {key: key for key in (draw(st.sets(st.sampled_from(direct))) if direct else ())}

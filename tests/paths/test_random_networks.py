@@ -10,10 +10,8 @@ from collections.abc import Iterable
 
 import pytest
 
-from smeg.gossip_versions import Since
-from smeg.model.membership.record_settings import MeshSettings
-from smeg.replacing import replace
 from tests.paths.random_networks import RandomNetwork
+from tests.paths.without_net_raw import decrypt_on
 
 pytestmark = pytest.mark.slow
 
@@ -36,19 +34,12 @@ def test_everybody_reaches_everybody_directly_where_the_networks_allow_it(seeds:
 
 
 @pytest.mark.parametrize("seeds", seeds_by_suite(NETWORKS_IN_CI, NETWORKS // 4))
-def test_members_of_an_older_version_are_reached_too(seeds: Iterable[int], monkeypatch: pytest.MonkeyPatch) -> None:
-    """Relays have to decrypt their packets."""
-    old = frozenset[str]()
-    made = MeshSettings.own_record
-
-    def as_older(settings: MeshSettings, *arguments: object) -> object:
-        record = made(settings, *arguments)
-        return replace(record, protocol=Since.END_TO_END - 1) if record.name in old else record
-
-    monkeypatch.setattr(MeshSettings, "own_record", as_older)
+def test_relays_without_net_raw_reach_everybody_too(seeds: Iterable[int], monkeypatch: pytest.MonkeyPatch) -> None:
+    decrypting = frozenset[str]()
+    decrypt_on(monkeypatch, lambda name: name in decrypting)
     found = {}
     for seed in seeds:
         network = RandomNetwork(seed)
-        old = network.old = frozenset(network.hosts[seed % 2 :: 2])
+        decrypting = network.decrypting = frozenset(network.hosts[seed % 2 :: 2])
         found[seed] = network.run()
     assert {seed: mistakes for seed, mistakes in found.items() if mistakes} == {}

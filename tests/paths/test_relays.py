@@ -27,11 +27,11 @@ from smeg.schedule import Schedule
 from tests.helpers.builders import QUICK, secret
 from tests.interface.fabric import Fabric
 from tests.paths.sample_members import (
-    ANY_AGE,
+    ALL_DECRYPT,
+    ANY_RELAYS,
     CLIENTS,
     MESH,
     NOBODY,
-    OLD,
     PEERS,
     clients,
     everybody,
@@ -79,7 +79,7 @@ ABSENT = st.frozensets(st.integers(0, PEERS + CLIENTS - 1), max_size=4)
 
 
 @QUICK
-@given(ANY_AGE, VIAS, DEAD, ABSENT)
+@given(ANY_RELAYS, VIAS, DEAD, ABSENT)
 def test_as_long_as_all_agree_every_packet_arrives_over_two_peers_at_most(
     mesh: Members, vias: dict[int, list[int]], dead: frozenset[int], absent: frozenset[int]
 ) -> None:
@@ -99,7 +99,7 @@ def test_as_long_as_all_agree_every_packet_arrives_over_two_peers_at_most(
 
 
 @QUICK
-@given(ANY_AGE, VIAS, DEAD, st.integers(0, PEERS + CLIENTS - 1))
+@given(ANY_RELAYS, VIAS, DEAD, st.integers(0, PEERS + CLIENTS - 1))
 def test_networks_behind_members_are_reached_while_all_nodes_agree(
     mesh: Members, vias: dict[int, list[int]], dead: frozenset[int], bridge: int
 ) -> None:
@@ -121,7 +121,7 @@ def test_networks_behind_members_are_reached_while_all_nodes_agree(
 @QUICK
 @given(st.data())
 def test_no_packet_is_decrypted_twice_by_a_node_even_if_nodes_disagree(data: st.DataObject) -> None:
-    mesh = OLD
+    mesh = ALL_DECRYPT
     views = {key: (with_vias(data.draw(VIAS), mesh), keys(data.draw(DEAD))) for key in everybody()}
     fabric = fabric_of(views)
     for one, other in permutations(everybody(), 2):
@@ -132,7 +132,7 @@ def test_no_packet_is_decrypted_twice_by_a_node_even_if_nodes_disagree(data: st.
 def test_the_check_of_source_addresses_prevents_loops() -> None:
     first, second, third, sender = peers()[:4]
     client = clients()[0]
-    mesh = OLD
+    mesh = ALL_DECRYPT
     views = {key: (mesh, NOBODY) for key in mesh}
     for at, believed in ((sender, 0), (first, 1), (second, 2), (third, 0)):
         views[at] = (with_vias({0: [believed]}, mesh), NOBODY)
@@ -147,7 +147,7 @@ def test_the_check_of_source_addresses_prevents_loops() -> None:
 def test_relays_that_decrypt_and_the_client_itself_find_the_same_one_and_it_has_a_tunnel_with_it(
     vias: dict[int, list[int]], dead: frozenset[int]
 ) -> None:
-    members, pruned = with_vias(vias, OLD), keys(dead)
+    members, pruned = with_vias(vias, ALL_DECRYPT), keys(dead)
     live = [key for key in members if key not in pruned]
     fabric = fabric_of({key: (members, pruned) for key in live})
     for client in (key for key in live if members[key].role is Role.CLIENT):

@@ -8,11 +8,9 @@ from scenarios.runner.testbed import ResolvedAction
 from scenarios.script.actions import NatRebind
 from scenarios.script.selectors import Everyone
 from scenarios.simulated.testbed import SimulatedTestbed
-from smeg.gossip_versions import Since
-from smeg.model.membership.record_settings import MeshSettings
-from smeg.replacing import replace
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import STEP, talk
+from tests.paths.without_net_raw import decrypt_on
 
 pytestmark = pytest.mark.slow
 
@@ -43,8 +41,7 @@ def test_a_path_that_the_other_end_has_forgotten_heals_within_seconds(
     has_lower_key: bool, restarted_end_is_idle: bool, decrypts: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if decrypts:
-        made, older = MeshSettings.own_record, Since.END_TO_END - 1
-        monkeypatch.setattr(MeshSettings, "own_record", lambda *given: replace(made(*given), protocol=older))
+        decrypt_on(monkeypatch)
     stage, own, other = with_direct_path(has_lower_key)
     stage.hosts[own].kill_daemon()
     stage.hosts[other].lose_power()

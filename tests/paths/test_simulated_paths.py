@@ -16,8 +16,6 @@ from scenarios.script.reading import read
 from scenarios.script.selectors import Everyone
 from scenarios.simulated.underlay import UDP_TEST_PORT
 from scenarios.simulated.wireguard import Tunnel
-from smeg.gossip_versions import Since
-from smeg.model.membership.record_settings import MeshSettings
 from smeg.paths.agreements.message_router import MessageRouter
 from smeg.paths.agreements.path_messages import Kind
 from smeg.paths.relays import Relays
@@ -25,6 +23,7 @@ from smeg.replacing import replace
 from tests.helpers.variations import long_cases
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import STEP, talk
+from tests.paths.without_net_raw import decrypt_on
 
 pytestmark = pytest.mark.slow
 
@@ -163,21 +162,19 @@ def test_a_handshake_through_the_relay_makes_no_peer_ask_to_leave_the_detour(
 @pytest.mark.slow
 def test_peers_leave_a_detour_whose_relay_decrypts(monkeypatch: pytest.MonkeyPatch) -> None:
     """No probe proves the direct path here, but a handshake of the tunnel beside the detour."""
-    made = MeshSettings.own_record
-    monkeypatch.setattr(MeshSettings, "own_record", lambda *given: replace(made(*given), protocol=Since.END_TO_END - 1))
+    decrypt_on(monkeypatch)
     script, _ = read(next(path for path in library() if path.stem == "peers-lose-each-other"))
     done, _ = play(Run(script, nodes=5, seed=1, world="simulated"), quiet=True)
     assert [verdict.what for verdict in done.verdicts if not verdict.held] == []
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_an_older_client_gets_a_direct_path_to_a_standby_relay_that_has_lost_their_session(
+def test_a_decrypted_client_gets_a_direct_path_to_a_standby_relay_that_has_lost_their_session(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The client does not notice the loss, because the tunnel carries only keepalives. The end with the lower key has
     to see a handshake, and the seeds give that key to either end."""
-    made = MeshSettings.own_record
-    monkeypatch.setattr(MeshSettings, "own_record", lambda *given: replace(made(*given), protocol=Since.END_TO_END - 1))
+    decrypt_on(monkeypatch)
     stage = started_stage({"open": 2, "walled": 1}, seed)
     stage.run(5.0)
     (standby,) = {"open-1", "open-2"} - {stage.relay("walled-1")}

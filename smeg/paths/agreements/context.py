@@ -166,7 +166,7 @@ class PathContext(Reports):
         return self.relays.of(member) if member is not None and member.role is Role.CLIENT else None
 
     def relays_decrypt(self, key: NodeKey) -> bool:
-        """Whether relays decrypt the packets between this node and a member, as older versions require."""
+        """Whether relays decrypt the packets between this node and a member, for lack of `NET_RAW`."""
         return self.relays.relays_decrypt(self.own) or self.relays.relays_decrypt(key)
 
     @property

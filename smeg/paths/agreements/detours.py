@@ -231,9 +231,7 @@ class Detours:
         if detour is None:
             return
 
-        # Up to 1.5.0, the end with the lower key may wait for a reply to its own request before it agrees. So its
-        # agreement counts even after the timeout.
-        request = detour.last_request if message.author < self._context.own else detour.pending
+        request = detour.pending
         if request is not None and request.number == message.number:
             detour.endpoints = candidate_endpoints(message, self._context.own_endpoints)
             detour.switch_to(request.relay if request.kind is Kind.RELAY else None, now)

@@ -73,7 +73,7 @@ class PathMessage(Struct, frozen=True):
     hops: int = 0
     """How many members have forwarded it."""
     body: bytes = b""
-    """Data that only some kinds have. Nodes of older versions drop a message that has a body."""
+    """Data that only some kinds have."""
 
     def forwarded(self, source: Endpoint | None) -> PathMessage:
         """The message as the next member gets it. Raises `RemoteError` if it was forwarded too often."""

@@ -1,9 +1,9 @@
-"""Computes the next hops on paths whose relays decrypt and re-encrypt each packet, as older versions require.
+"""Computes the next hops on paths whose relays decrypt and re-encrypt each packet, as those without `NET_RAW` must.
 
 WireGuard's cryptokey routing accepts a packet only from the peer to which it would send the reply. So both ends and all
 relays derive the same path from the member list. No packet passes an interface twice, even while nodes
-disagree about who is alive. A relay drops out of such a path if the nodes before and after it run a newer version, and
-so have an end-to-end tunnel.
+disagree about who is alive. A relay drops out of such a path if the nodes before and after it have an end-to-end
+tunnel.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from smeg.paths.relays import ClientRelays, direct_peers, relays_of
 from smeg.replacing import replace
 
 
-def with_older_members(
+def with_decrypted_clients(
     hops: Hops,
     decrypted: AbstractSet[NodeKey],
     own: Member,
@@ -29,19 +29,18 @@ def with_older_members(
     agreed: Mapping[NodeKey, NodeKey],
     hole_punched: Iterable[NodeKey],
 ) -> Hops:
-    """Add to `hops` the paths to `decrypted`, the members whose packets relays must decrypt. See `older_hops`."""
-    decrypting_hops = older_hops(own, members, pruned, agreed, hole_punched)
+    """Add to `hops` the paths to `decrypted`, the clients whose relays decrypt. See `hops_by_decrypting`."""
+    decrypting_hops = hops_by_decrypting(own, members, pruned, agreed, hole_punched)
     if own.key in decrypted:
         return decrypting_hops
 
     to = {key: hop for key, hop in hops.to.items() if key not in decrypted}
     for key in decrypted - pruned:
         hop = decrypting_hops.via(key)
-        is_relayed_client = hop is not None and hop != key and not members.is_peer(key)
-        if is_relayed_client:
-            # Skip the relays before the last one, unless that one is older, too.
-            last_relay = _last_relay(own, members[key], members, pruned)
-            hop = decrypting_hops.via(last_relay) if last_relay in decrypted else last_relay
+        is_relayed = hop is not None and hop != key
+        if is_relayed:
+            # The tunnel with the last relay skips the relays before it.
+            hop = _last_relay(own, members[key], members, pruned)
         if hop is not None:
             to[key] = hop
 
@@ -50,7 +49,7 @@ def with_older_members(
     return Hops(neighbours, to=to, relayed=relayed)
 
 
-def older_hops(
+def hops_by_decrypting(
     own: Member,
     members: Members,
     pruned: AbstractSet[NodeKey],

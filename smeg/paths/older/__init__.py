@@ -1,1 +1,0 @@
-"""Computes the paths to members of older versions, whose packets relays have to decrypt."""
