@@ -44,7 +44,6 @@ REPORT_INTERVAL = 2.0
 QUIET_REPORT_INTERVAL = 10.0
 """Seconds between two reports of the counters: in general, and while only UDP heartbeats arrive."""
 LIMITS = Limits()
-UNDIALLABLE_LIMITS = LIMITS.with_fast_keepalive()
 
 
 class GossipActor(Actor):

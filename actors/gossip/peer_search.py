@@ -105,8 +105,7 @@ class PeerSearch:
     def restart(self, now: float) -> None:
         self._search_by_mesh = {mesh: _Search(now) for mesh in self._search_by_mesh}
 
-    def connect_failed(self, event: ConnectFailed, transport: object = None) -> None:
-        """Record a failed attempt. `transport` is unused, and stays so that callers written for 1.6.0 keep working."""
+    def connect_failed(self, event: ConnectFailed) -> None:
         for search in self._search_by_mesh.values():
             peer = search.peer_by_curve.get(event.curve)
             if peer is None or event.endpoint not in peer.published_by_resolved:

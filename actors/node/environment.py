@@ -80,7 +80,7 @@ class ActorEnvironment(Struct, frozen=True):
     fast_detection: bool = True
     """Whether members monitor each other by heartbeats. This is only off in simulations, and then for all nodes."""
     protocol: int = VERSION
-    """The gossip protocol version to publish. Only simulations of older releases set another."""
+    """The gossip protocol version to publish. Only simulations of unsupported members set another."""
     routed: Callable[[], Collection[IPv4Network]] = tuple
     """Returns the IPv4 networks that this host reaches, and that a new mesh therefore avoids."""
     ml_kem: MlKem | None = INSTALLED

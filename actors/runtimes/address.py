@@ -22,7 +22,7 @@ class ActorKind(StrEnum):
     METRICS = "metrics"
     ETC_HOSTS = "hosts"
     HOST = "exit"
-    """`status` and the metrics keep the name that this actor had in release 1.2."""
+    """`status` and the metrics show this name, so it is part of their format."""
     EXIT_DNS = "exit-dns"
     CONTAINER_DNS = "container-dns"
     RULES = "rules"

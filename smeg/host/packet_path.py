@@ -11,7 +11,7 @@
 | 7. translate | `_translate_sources` | the same |
 | 8. kill switch | `_kill_switch`: nothing bypasses the exit node. | the same, and `loops.py` against tunnel loops |
 
-| Set (`layout.py`), under the name that `nft list` has shown in earlier releases | Contents |
+| Set (`layout.py`), by its name in `nft list` | Contents |
 |---|---|
 | `@own`; `@meshes`; `@local` | this host's mesh addresses; the meshes' networks; its directly connected networks |
 | `@near`; `@private` | local destinations, which bypass the exit node; local sources, which use it |
@@ -165,7 +165,6 @@ def _redirect_queries(layout: Layout) -> Chains:
     if layout.is_exit:
         # The daemon would query this host's resolvers, possibly bypassing the exit node that this host uses.
         rules.append("saddr @exit_devices accept" if layout.ipv4_uses_exit else "")
-        # Nodes of release 1.2 that use this exit node send their DNS queries to any address.
         rules += [f"ip daddr {subnet} accept" for _, _, subnet in layout.mapped_subnets()]
         rules += [f'iifname "{mesh.interface}" accept' for mesh in layout.meshes if DEFAULT_ROUTE in mesh.forbidden]
         rules += [
@@ -173,6 +172,7 @@ def _redirect_queries(layout: Layout) -> Chains:
             f"{_FROM_MESH} {_AUTHORITATIVE_ONLY} accept"
             for each in EXIT_DNS_IPS
         ]
+        # Most queries keep the address of the user's own DNS server, which this host may be unable to reach.
         rules.append(f"daddr != @meshes daddr != @offered {to_daemon}")
     yield "queries", "nat hook prerouting priority dstnat - 10", rules
 

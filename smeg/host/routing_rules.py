@@ -141,7 +141,7 @@ def _direct_network_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     for lan in lans:
         yield RoutingRule(_LAN, goto=_END, destination=str(lan))
     for network in collapsed(layout.excepted_networks, family):
-        if network not in lans:  # Release 1.8 could not tell the two rules apart, and would remove only one.
+        if network not in lans:  # The rule for a LAN covers own packets, too.
             # Only nftables can tell containers from the users of this exit node, so forwarded packets need its mark.
             yield own_packets_to(network, _LAN, goto=_END)
 

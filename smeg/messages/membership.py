@@ -36,7 +36,7 @@ class MembersChanged(Struct, frozen=True):
     all_members: Members | None = None
     """The members together with the hidden ones. None if none is hidden."""
     forgotten: Mapping[NodeKey, Member] = field(default_factory=dict)
-    """Offline nodes that an admin has removed with `forget`. Older releases still treat them as members."""
+    """Offline nodes that an admin has removed with `forget`."""
     past_end: Mapping[NodeKey, Member] = field(default_factory=dict)
     """The `expired` nodes whose limits have ended. An admin can extend them."""
     departed: Mapping[NodeKey, Member] = field(default_factory=dict)

@@ -9,7 +9,7 @@ by its comment, or because this daemon has written that name with that address, 
 meshes together with a name in its zone that the daemon publishes or that has the form `LABEL.MESH.ZONE`. Everything
 else in the file is *foreign*, and stays as it is.
 
-Versions 0.1 and 1.1 wrote their lines without `OWN_COMMENT`, between the comments `BEGIN` and `END`.
+Lines between the comments `BEGIN` and `END` are own lines without `OWN_COMMENT`. Releases up to 1.1 leave them behind.
 """
 
 from __future__ import annotations

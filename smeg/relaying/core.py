@@ -21,11 +21,12 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
+from smeg.model.tunnels.flow import Flow
 from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.problems.host import SLOW_RELAY
 from smeg.relaying.endpoints import KnownEndpoints
 from smeg.relaying.port import Outgoing, WireGuardPort, from_each_address
-from smeg.relaying.table import DATA, INITIATION, MOVE_GRACE, RESPONSE, RESPONSE_TIMEOUT, Flow, RelayTable
+from smeg.relaying.table import DATA, INITIATION, MOVE_GRACE, RESPONSE, RESPONSE_TIMEOUT, RelayTable
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

@@ -7,8 +7,8 @@ from typing import NamedTuple, Protocol
 
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
-from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
-from smeg.relaying.table import Flow
+from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
+from smeg.relaying.local_addresses import LocalAddresses
 
 Outgoing = tuple[bytes, Endpoint, str]
 """The arguments of `WireGuardPort.send`."""

@@ -10,8 +10,9 @@ from collections.abc import Callable
 from typing import Protocol
 
 from smeg.documents.endpoints import Endpoint
+from smeg.model.tunnels.flow import Flow
 from smeg.relaying.port import Outgoing, WireGuardPort, from_each_address
-from smeg.relaying.table import COOKIE, INITIATION, RESPONSE, Flow, is_addressed_to, mac_key
+from smeg.relaying.table import COOKIE, INITIATION, RESPONSE, is_addressed_to, mac_key
 
 MAX_OWN_RESPONSES = 64
 
@@ -69,9 +70,9 @@ class SharedPort:
         self._awaited_initiations = indexes
         self.arrived_initiations &= indexes
 
-    def receive(self, now: float | None = None) -> bool:
+    def receive(self) -> bool:
         """Handle the packets that have arrived. Returns whether this host's own tunnels need a poll, because a
-        handshake or the reply to a probe was among them. Only 1.6.0 needed `now`."""
+        handshake or the reply to a probe was among them."""
         if self._port is None:
             return False
 

@@ -406,13 +406,9 @@ class RoutingTable(Scheduled):
 
     def _asks_all_for_ipv4(self, routed: RoutedMesh) -> bool:
         """Whether this node asks every member of a mesh to have an IPv4 address."""
-        if self._policy.ipv4_for_all:
-            return True
+        # The members are to keep their addresses until a withheld subnet is back.
         withholds_subnet = routed.ipv4.shares != routed.ipv4.offered
-        if withholds_subnet:  # The members are to keep their addresses until the subnet is back.
-            return True
-        # Members with 1.8.0 do not know service addresses, so the provider of one has to ask them.
-        return routed.services.is_provider
+        return self._policy.ipv4_for_all or withholds_subnet
 
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
         return {mesh: self._problems_in(mesh) for mesh in self._meshes}

@@ -29,7 +29,6 @@ class ProvidedServices:
 
     def __init__(self, own: NodeKey) -> None:
         self._own = own
-        self.is_provider = False
         self._eligible: list[ServiceAddress] = []
         """The services that this node would serve if their checks passed."""
         self.healthy: tuple[ServiceAddress, ...] = ()
@@ -70,7 +69,6 @@ class ProvidedServices:
     def update(self, facts: MeshFacts, exports: PrefixFilter, shared_subnets: int) -> None:
         """Update `healthy` and `failures`. This node's other `shared_subnets` count towards the same limit."""
         named = self._named(facts)
-        self.is_provider = bool(named)
         in_use = {service.address for service in self.healthy}
 
         failures = {}

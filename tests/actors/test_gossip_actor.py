@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from actors.gossip.actor import UNDIALLABLE_LIMITS
 from smeg import messages as m
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
@@ -119,4 +118,5 @@ def test_a_node_that_nobody_can_dial_soon_gives_up_a_connection_that_its_nat_has
         own.handle(m.MembersChanged(HOME.id, store.members))
         own.write_to(PEER)
         assert own.until(lambda: peer.step() or own.count("connections-out"))
-        assert seconds_without_acknowledgement(port) == (UNDIALLABLE_LIMITS if is_quick else LIMITS).user_timeout
+        limits = LIMITS.with_fast_keepalive() if is_quick else LIMITS
+        assert seconds_without_acknowledgement(port) == limits.user_timeout

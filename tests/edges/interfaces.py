@@ -17,11 +17,11 @@ from smeg.documents.keys import Secret, x25519_public
 from smeg.edges.host_setup.facts import read_facts
 from smeg.edges.host_setup.routing import HostRouting
 from smeg.edges.wireguard.backends import open_backend
-from smeg.edges.wireguard.routes import PROTOCOL
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
 from smeg.host.plan import plan_host
 from smeg.model.host_setup.host_plan import HostSettings
+from smeg.model.host_setup.kernel_routing import PROTOCOL
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.tunnels.interface import Backend, InterfaceSpec, InterfaceState, WgPeer
 from smeg.replacing import replace

@@ -5,9 +5,8 @@ from __future__ import annotations
 import socket
 from ipaddress import IPv6Interface, IPv6Network
 
-from smeg.edges.wireguard.routes import PROTOCOL
 from smeg.interface.operations import difference
-from smeg.model.host_setup.kernel_routing import OVERLAY_TABLE
+from smeg.model.host_setup.kernel_routing import OVERLAY_TABLE, PROTOCOL
 from smeg.model.tunnels.interface import (
     DIRECT_MARK,
     AddAddress,

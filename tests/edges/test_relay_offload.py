@@ -20,7 +20,7 @@ FAR = {4: "10.78.0.2", 6: "fd78::2"}
 IMPORTS = """
 import json, socket, subprocess, sys
 from smeg.documents.endpoints import Endpoint
-from smeg.relaying.table import Flow
+from smeg.model.tunnels.flow import Flow
 from smeg.edges.wireguard.relay_offload import RelayOffload
 
 def bound(host, port):

@@ -28,7 +28,7 @@ sys.path.insert(0, {str(TOP)!r})
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard import relay_rules
 from smeg.edges.wireguard.relay_offload import RelayOffload
-from smeg.relaying.table import Flow
+from smeg.model.tunnels.flow import Flow
 
 sender, *receivers = (Endpoint(host, 40000) for host in sys.argv[2:])
 relay_rules.SUSPENSION_MILLISECONDS = int(sys.argv[1])

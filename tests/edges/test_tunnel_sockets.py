@@ -115,7 +115,6 @@ def test_a_late_handshake_does_not_keep_both_ends_on_tcp(ends, late):
 
 @pytest.mark.parametrize("has_asked", [False, True])
 def test_a_socket_that_has_just_ended_opens_again_only_for_a_member_that_has_asked(ends, has_asked):
-    """Up to release 5, a member would not say that it has not chosen TCP."""
     nas, server = ends
     nas.sockets.set_members(MESH, [], 0.0, requesters=[MEMBER] if has_asked else [])
     server.send(INITIATION, 1.0)

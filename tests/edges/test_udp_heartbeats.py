@@ -145,7 +145,7 @@ def test_a_member_that_pings_gets_full_beats(pair: Pair) -> None:
     assert sizes(pair, OTHER, 2) == 2 * [FULL]
 
 
-def test_an_older_version_gets_full_beats(pair: Pair) -> None:
+def test_a_member_gets_full_beats_until_it_announces_brief_ones(pair: Pair) -> None:
     pair.understands_brief_ones = False
     pair.agree()
     assert sizes(pair, BEAT, 2 * FULL_REPEATS) == 2 * FULL_REPEATS * [FULL]

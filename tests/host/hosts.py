@@ -105,7 +105,6 @@ def random_case(random: Random) -> Case:
                 if mesh is HOME
                 else {}
             ),
-            has_legacy_exit=maybe(),
             has_dns_fallback=maybe(),
             forwards_between_members=maybe(),
             is_bridged=maybe(),

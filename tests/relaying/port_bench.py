@@ -7,13 +7,14 @@ from random import Random
 
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
+from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.evidence.path_probes import PathProbes
 from smeg.relaying.core import Relay
-from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
+from smeg.relaying.local_addresses import LocalAddresses
 from smeg.relaying.port import OffloadResult, Outgoing
 from smeg.relaying.shared_port import SharedPort
-from smeg.relaying.table import DATA, OFFLOAD_PACKETS, RESPONSE, Flow
+from smeg.relaying.table import DATA, OFFLOAD_PACKETS, RESPONSE
 from smeg.schedule import Schedule
 from tests.relaying.packets import ALICE, BOB, ENDPOINTS, KEYS, ONE, RELAY, TWO, A, B, answer, data, initiate
 

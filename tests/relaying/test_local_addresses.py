@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.endpoints import Endpoint
+from smeg.model.tunnels.flow import DEFAULT_SOURCE
 from smeg.relaying.endpoints import REFRESH_FOR_UNKNOWN_SOURCE
-from smeg.relaying.local_addresses import DEFAULT_SOURCE, MAX_NON_MEMBERS, LocalAddresses
+from smeg.relaying.local_addresses import MAX_NON_MEMBERS, LocalAddresses
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, RELAY, TWO, A, B, answer, data, initiate
 from tests.relaying.port_bench import Bench, shared_port
 

@@ -30,18 +30,18 @@ NEEDS_IPV4 = RoutePolicy(ipv4=True)
 
 
 class Competitors(Meshes):
-    """One mesh. The members in `release_3` have that version in their records."""
+    """One mesh. The `unsupported` members have an old version of gossip in their records."""
 
     def __init__(self) -> None:
         super().__init__("a")
         self.id = self["a"].id
-        self.release_3: set[NodeKey] = set()
+        self.unsupported: set[NodeKey] = set()
         self.guests: set[NodeKey] = set()
 
     def members(self, mesh: str) -> Members:
         members = super().members(mesh)
         members = members.change({key: replace(members[key], limit=Limit(ends=WALL + 9)) for key in self.guests})
-        old = (members[key] for key in self.release_3)
+        old = (members[key] for key in self.unsupported)
         return members.change({each.key: replace(each, record=replace(each.record, protocol=6)) for each in old})
 
     def two(self, first_is_lower: bool, *policies: RoutePolicy) -> tuple[Daemon, Daemon]:
@@ -89,18 +89,9 @@ def world(monkeypatch: pytest.MonkeyPatch) -> Competitors:
     return Competitors()
 
 
-def with_bystander_of_release_3(world: Competitors) -> None:
-    bystander = world.add("old", "a")
-    bystander.alive = False
-    world.release_3.add(bystander.key)
-
-
-@pytest.mark.parametrize("is_mixed", [False, True])
 @pytest.mark.parametrize("earlier_is_lower", [False, True])
-def test_the_later_member_takes_another_number(world: Competitors, earlier_is_lower: bool, is_mixed: bool) -> None:
+def test_the_later_member_takes_another_number(world: Competitors, earlier_is_lower: bool) -> None:
     earlier, later = world.two(earlier_is_lower)
-    if is_mixed:
-        with_bystander_of_release_3(world)
     world.start_apart(earlier, later)
     assert world.number(earlier) == world.number(later)
     world.settle()
@@ -133,27 +124,16 @@ def test_a_member_keeps_its_number_through_a_restart_during_the_conflict(world: 
     assert world.numbers() == {earlier.key: 7, later.key: 8}
 
 
-@pytest.mark.parametrize("earlier_is_lower", [False, True])
-def test_a_member_yields_to_a_lower_key_of_release_3_and_says_so(world: Competitors, earlier_is_lower: bool) -> None:
-    earlier, newcomer = world.two(earlier_is_lower)
-    world.release_3.add(newcomer.key)
-    world.start_apart(earlier)
-    world.publish(world.id, newcomer.key, {ipv4.LABEL: b"7"})
-    world.settle()
-    assert world.number(earlier) == (7 if earlier_is_lower else 8)
-    assert earlier.problems[world.id] == ([] if earlier_is_lower else ["ipv4-changed"])
-
-
-def test_all_agree_with_release_3_if_the_later_member_has_died(world: Competitors) -> None:
+def test_an_unsupported_member_that_is_offline_does_not_change_who_keeps_a_number(world: Competitors) -> None:
     earlier, later = world.two(False)
-    with_bystander_of_release_3(world)
+    bystander = world.add("bystander", "a")
+    bystander.alive = False
+    world.unsupported.add(bystander.key)
     world.start_apart(earlier, later)
     later.alive = False
     world.settle()
-    assert world.number(earlier) == 7
-    assert earlier.table.next_deadline() == pytest.approx(world.now + YIELD_TIMEOUT, abs=1)
-    world.wait(YIELD_TIMEOUT)
-    assert world.numbers() == {earlier.key: 8, later.key: 7}
+    world.wait(2 * YIELD_TIMEOUT)
+    assert world.numbers() == {earlier.key: 7}
 
 
 def sharing(site: str, chosen: shares.Range = 0) -> RoutePolicy:
@@ -167,13 +147,10 @@ def sites_with_one_range() -> tuple[str, str]:
     return "oslo", next(site for site in (f"site{number}" for number in range(999)) if drawn(site) == drawn("oslo"))
 
 
-@pytest.mark.parametrize("is_mixed", [False, True])
 @pytest.mark.parametrize("earlier_is_lower", [False, True])
-def test_the_later_site_takes_another_range(earlier_is_lower: bool, is_mixed: bool) -> None:
+def test_the_later_site_takes_another_range(earlier_is_lower: bool) -> None:
     world = Competitors()
     earlier, later = world.two(earlier_is_lower, *map(sharing, sites_with_one_range()))
-    if is_mixed:
-        with_bystander_of_release_3(world)
     world.start_apart(earlier, later)
     before = world.range(earlier)
     assert world.range(later) == before

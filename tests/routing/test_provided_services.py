@@ -44,7 +44,7 @@ class Recording:
 
 
 class World(Meshes):
-    """`web` and `spare` provide `wiki` in mesh a, and `web` is also in b. Like release 1.8, `user` has no setting."""
+    """`web` and `spare` provide `wiki` in mesh a, and `web` is also in b."""
 
     def __init__(self, policy=POLICY, given=MAY, **service):
         super().__init__("a", "b")
@@ -62,7 +62,7 @@ class World(Meshes):
         self.wait()
 
     def _deliver(self, daemon, message):
-        if isinstance(message, m.FactsChanged) and message.mesh == self.mesh and daemon is not self.user:
+        if isinstance(message, m.FactsChanged) and message.mesh == self.mesh:
             vars(message.facts.settings)["service_addresses"] = {each.name: each for each in self.services}
         super()._deliver(daemon, message)
 
@@ -145,7 +145,7 @@ def test_a_provider_uses_itself_until_its_check_fails_and_then_says_why():
     assert world.provider_for(world.user) == "spare"
 
 
-def test_older_users_keep_their_ipv4_addresses_while_no_provider_is_healthy():
+def test_users_keep_their_ipv4_addresses_while_no_provider_is_healthy():
     world = World()
     for provider in (world.web, world.spare):
         world.report_checks(provider, REFUSED)

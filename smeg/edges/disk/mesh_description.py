@@ -42,7 +42,7 @@ PUBLIC_KEY_OF: Mapping[str, Callable[[Secret], bytes]] = {
 }
 """The key files of a mesh by their stem, and how to get the public key of each."""
 ROTATION_KEYS = ("planned", "former")
-"""The keys of a key rotation. Earlier versions reject them in `keys`, so each has its own field."""
+"""The keys of a key rotation. In the stored format, each has its own field outside `keys`."""
 
 _DEATH_TIME = struct.Struct(">8sq")
 """An entry of `dead_since`: the key prefix of a dead member, and the Unix time of its death."""
@@ -285,7 +285,7 @@ def _parse_profile(value: object) -> NodeProfile:
 
 def _contact_fields(contact: Contact) -> dict[str, object]:
     """A member's CURVE key (ZeroMQ's transport key), its published `endpoints`, and the endpoint in an invitation code
-    at which it was `found`, if any. Release 1.1 ignores `found`."""
+    at which it was `found`, if any."""
     endpoints = [{"host": endpoint.host, "port": endpoint.port} for endpoint in contact.endpoints]
     fields: dict[str, object] = {"curve": base64(contact.curve), "endpoints": endpoints}
     if contact.found is not None:

@@ -82,7 +82,7 @@ class MeshFolder:
         if manifest_damage is not None:
             manifest = Manifest(was_damaged=True, was_lost=True)
 
-        # After a rollback, 1.7.0 drops the unlisted devices from `mesh.json`. Their copy brings them back.
+        # A `mesh.json` that 1.7.0 has rewritten lacks the unlisted devices. Their copy brings them back.
         copied, copy_damage = loader.load(self.path, files.UNLISTED_DEVICES, _parse_unlisted)
         devices = description.statics
         if all(each.is_listed for each in devices):

@@ -93,8 +93,8 @@ class HostsFile:
 
         Labels in `resolvable` get no single-label alias, because the host's resolver already knows them. Returns False
         if another process has the file open, or keeps changing it. The caller then retries, and must pass the monotonic
-        time as `now` for `BUSY_TIMEOUT` to expire; `now` is optional only for compatibility. With `force`, which is for
-        the caller's last attempt, an open file is written anyway. Raises `LocalError`.
+        time as `now` for `BUSY_TIMEOUT` to expire. With `force`, which is for the caller's last attempt and needs no
+        `now`, an open file is written anyway. Raises `LocalError`.
         """
         self._all_meshes.update(meshes)
         inputs = _Inputs(list(names), frozenset(resolvable), os.uname().nodename, list(long_names))

@@ -159,8 +159,8 @@ class BaseTransport(ABC):
     def reset_backoff(self, now: float) -> None:
         self._dialler.reset_backoff(now)
 
-    def set_keepalive(self, limits: Limits, now: float | None = None) -> None:
-        """Apply these TCP keepalive times to outbound connections. Only 1.6.0 needed `now`."""
+    def set_keepalive(self, limits: Limits) -> None:
+        """Apply these TCP keepalive times to outbound connections."""
         self._dialler.set_keepalive(limits)
 
     def mark_used(self, curve: bytes, now: float) -> None:

@@ -4,7 +4,7 @@ The client sends HELLO, the server WELCOME, the client INITIATE and the server R
 MESSAGE. Each state accepts exactly one command, and each nonce must be the previous one plus one. Any other input
 raises `ProtocolError`, after which the connection must be closed.
 
-Where libzmq 4.3.5 differs from the RFCs, this follows libzmq, because earlier releases use it: a MESSAGE is sent
+Where libzmq 4.3.5 differs from the RFCs, this follows libzmq, because the wire format is fixed: a MESSAGE is sent
 without the command flag, and bit 1 of its encrypted flags marks a ZMTP command such as PING.
 """
 
@@ -153,7 +153,7 @@ class CurveSession(ABC):
         flags = plain[0]
         data = plain[1:]
         if flags == SEALED_COMMAND:
-            if data.startswith(_PING):  # Early releases hang up if their pings get no answer.
+            if data.startswith(_PING):  # ZMTP 3.1 lets a peer hang up if its pings get no answer.
                 self._pong = _PONG + data[len(_PING) + 2 : _MAX_PING_BYTES]
             return
         self._parts.append(data)

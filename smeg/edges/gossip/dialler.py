@@ -132,8 +132,8 @@ class Dialler:
         if not is_new and is_private(attempt.endpoint.host) and attempt.endpoint.host != str(source):
             self._close_and_retry(target, attempt, now)
 
-    def set_keepalive(self, limits: Limits, now: float | None = None) -> None:
-        """Apply these TCP keepalive times to established and future connections. Only 1.6.0 needed `now`."""
+    def set_keepalive(self, limits: Limits) -> None:
+        """Apply these TCP keepalive times to established and future connections."""
         self._keepalive_limits = limits
         for target in self._targets.values():
             if attempt := target.established:

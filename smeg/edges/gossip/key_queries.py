@@ -81,7 +81,7 @@ class _Query:
         except BlockingIOError:
             if now < self._deadline:
                 return None
-            return self._failure("does not tell its key: an older release?" if self._is_sent else Reason.UNREACHABLE)
+            return self._failure("does not tell its key" if self._is_sent else Reason.UNREACHABLE)
         except OSError as error:
             if error.errno == errno.ECONNREFUSED:
                 return self._failure(Reason.REFUSED)
@@ -89,7 +89,7 @@ class _Query:
 
         curve = open_answer(self._received[GREETING_BYTES:], self._mesh)
         if curve is None:
-            return self._failure("not in this mesh, or an older release")
+            return self._failure("not in this mesh")
         return m.KeyQueried(self._mesh, self._endpoint, curve)
 
     def _exchange(self) -> None:

@@ -55,5 +55,5 @@ def _query(endpoint: Endpoint, seconds: float, proxy: HttpProxy | None = None) -
             return read_boxes(read)
         except (OSError, EOFError, ValueError) as error:
             message = f"{endpoint.host} accepted a connection on TCP port {endpoint.port}, but sent no codes"
-            hint = "try again, and check that this is the gossip port of a peer with version 1.7.0 or later"
+            hint = "try again, and check that this is the gossip port of a peer"
             raise LocalError("code-unanswered", message, hint) from error

@@ -48,7 +48,7 @@ _BUFFER_BYTES = 1 << 20
 """A proxy's receive buffer. The default holds about 90 packets, which is less than one burst of WireGuard."""
 _HANDSHAKE_INITIATION = b"\x01\x00\x00\x00"
 _NOT_INITIATOR = b"n"
-"""The flag in a responder's acknowledgements. Releases up to 1.4 neither send nor read it."""
+"""The flag in a responder's acknowledgements."""
 _SEQUENCE_NUMBER = struct.Struct(">I")
 _LENGTH_PREFIX_BYTES = 2
 _ROOM_FOR_PACKETS = MAX_PAYLOAD - len(pack(PayloadKind.TUNNEL_PACKETS, [_SEQUENCE_NUMBER.pack(0)]))

@@ -34,8 +34,8 @@ _SINK_LINK_KINDS = ("bridge", "dummy", "wireguard")
 """Link types for `SINK_INTERFACE`, the kill switch's dummy interface, by preference. Without ports or peers, each of
 them discards all packets."""
 _SINK_MTU = 1500
-_EXIT_RULES_OF_RELEASE_1_2 = ((21244, UNMARKED_TABLE), (32770, UNMARKED_TABLE))
-"""The (priority, table) of each exit rule that release 1.2 added."""
+_LEGACY_EXIT_RULES = ((21244, UNMARKED_TABLE), (32770, UNMARKED_TABLE))
+"""The (priority, table) of each exit rule that release 1.2 leaves on the host when it is upgraded."""
 
 
 class HostRouting:
@@ -81,7 +81,7 @@ class HostRouting:
         """Remove only the routes and rules for using an exit node. Raises `LocalError`."""
         for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
             # A rule with `not fwmark` (`unmarked`) with the same priority and table belongs to shared subnets.
-            is_legacy = (rule.priority, rule.table) in _EXIT_RULES_OF_RELEASE_1_2 and not rule.unmarked
+            is_legacy = (rule.priority, rule.table) in _LEGACY_EXIT_RULES and not rule.unmarked
             if rule.priority in EXIT_RULES or is_legacy:
                 self._ip.remove_rule(rule)
 

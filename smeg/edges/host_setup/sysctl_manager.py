@@ -170,7 +170,7 @@ class _State(NamedTuple):
     originals: dict[str, str]
     """The former values of the changed sysctls, in order of change."""
     has_borrowed: bool = False
-    """Whether `_BORROWED` was written. Release 1.3 wrote 1, so without this flag a 1 need not be the owner's."""
+    """Whether `_BORROWED` was written. A file from 1.3 lacks this, and then a 1 need not be the owner's."""
 
 
 class _Store:

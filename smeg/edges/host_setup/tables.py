@@ -1,8 +1,8 @@
 """Maintains smegmesh's nftables tables: the main one, for the whole host, and one with each mesh's access rules (ACL).
 
 The tables survive the daemon. Some also get an *owned* copy (`flags owner`), which survives a firewall reload.
-Loading the main table also removes the *legacy* tables of releases 0.1 to 1.2. The functions below `Tables` work
-on what the kernel has, such as a kill switch that an earlier daemon has left.
+Loading the main table also removes the *legacy* tables, which releases up to 1.2 leave on the host. The functions below
+`Tables` work on what the kernel has, such as a kill switch that an earlier daemon has left.
 """
 
 from __future__ import annotations
@@ -190,7 +190,7 @@ def remove_exit_chains() -> str:
 
 
 def _legacy_removals(interfaces: Iterable[str], include_host_tables: bool) -> str:
-    """An `nft` script that removes the tables of releases 0.1 to 1.2, unless a mesh now has a table of that name."""
+    """An `nft` script that removes the legacy tables, unless a mesh now has a table of that name."""
     tables = [(family, table_name(interface)) for interface in sorted(interfaces) for family in ("ip", "ip6")]
     if include_host_tables:
         host_tables = {_LEGACY_EXIT_TABLE, _LEGACY_EXIT_NODE_TABLE} - mesh_interfaces()

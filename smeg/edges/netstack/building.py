@@ -61,7 +61,7 @@ def outdated_problem(program: str) -> Problem:
 
 
 def is_outdated(program: str) -> bool:
-    """Whether this helper was built from another source. Those of 1.8.0 and older print no hash."""
+    """Whether this helper was built from another source. One that prints no hash was, too."""
     try:
         done = subprocess.run(
             [program, "--source-hash"], stdin=subprocess.DEVNULL, capture_output=True, env={}, timeout=_ANSWER_SECONDS

@@ -30,7 +30,7 @@ def connect_in_mesh(
         daemon.connect(path)
         header = "" if is_probe else f"{WANTS_TCP}\r\n"
         daemon.sendall(f"{method} {to} HTTP/1.1\r\n{header}\r\n".encode(errors="replace"))
-        # The daemon passes the connection as a socket. One of 1.7.0 passes none, and answers on this one.
+        # The daemon passes the connection as a socket. For a probe it passes none, and answers on this one.
         first_byte, passed, _, _ = socket.recv_fds(daemon, bufsize=1, maxfds=1)
         connection = socket.socket(fileno=passed[0] if passed else daemon.detach())
 

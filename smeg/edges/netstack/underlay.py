@@ -16,9 +16,9 @@ from smeg.edges.netstack.stacks import STACKS
 from smeg.edges.underlay.pings import ECHO_BODY, SO_TIMESTAMPNS, arrived_at, path_echo
 from smeg.edges.wireguard.underlay import Underlay
 from smeg.errors import suppress_codes
-from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
+from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
+from smeg.relaying.local_addresses import LocalAddresses
 from smeg.relaying.port import OffloadResult, Outgoing
-from smeg.relaying.table import Flow
 
 _MAX_PER_READ = 512
 _ECHO_BODY_AT = 48

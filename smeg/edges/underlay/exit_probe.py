@@ -2,8 +2,7 @@
 
 1. A route lookup must show that packets for the exit node enter a mesh interface.
 2. For each IP version, a query for `localhost` and a TCP connection go to port 53 of `EXIT_DNS_IPS`. The exit node's
-   daemon intercepts both, and responds with its node id. Release 1.2 instead forwards them to its own DNS server, if it
-   has one for that IP version.
+   daemon intercepts both, and responds with its node id.
 3. If another VPN's policy routing sends this host's DNS queries past the exit node, its DNS servers must respond.
 4. A PTR query for 127.0.0.1, which every DNS server can answer (RFC 6303), tests the exit node's upstream servers.
 
@@ -68,33 +67,28 @@ class ExitProbe:
     def run(self) -> Problem | None:
         """Blocks. Raises `LocalError` if the exit node does not work, and `OSError` if a route lookup fails. Returns a
         warning if it forwards packets but cannot resolve names."""
-        target = self._probe_exit([_mesh_target(address) for address in self._addresses])
+        targets = [_mesh_target(address) for address in self._addresses]
+        self._probe_exit(targets)
         self._check_own_resolvers()
-        if target is None:
-            return None
         query = dns.message.make_query("1.0.0.127.in-addr.arpa", "PTR", use_edns=0)
-        response = self._query(target, query, RESOLVERS_TIMEOUT, repeat_every=ANSWER_TIMEOUT)
+        response = self._query(targets[0], query, RESOLVERS_TIMEOUT, repeat_every=ANSWER_TIMEOUT)
         return _NO_RESOLVER_PROBLEM if response is not None and NO_RESOLVER in response.options else None
 
-    def _probe_exit(self, targets: list[_Target]) -> _Target | None:
-        """Run step 2. Returns a working target for step 4, or None if release 1.2 responded. Raises `LocalError`."""
+    def _probe_exit(self, targets: list[_Target]) -> None:
+        """Run step 2. Raises `LocalError`."""
         unanswered = []
         for target in targets:
             response = self._query(target, query_for_exit(), ANSWER_TIMEOUT)
-            if response is None or not self._gets_tcp_response(target):
+            node = answering_exit(response) if response is not None else None
+            if node is None or not self._gets_tcp_response(target):
                 unanswered.append(target)
-            elif (node := answering_exit(response)) is None:
-                return None
             elif node not in self._exits:
                 raise LocalError(NO_ANSWER, "another exit node still gets the traffic of this host", _STATUS_HINT)
         if len(unanswered) == len(targets):
             raise LocalError(NO_ANSWER, "nothing answers through the exit node", _STATUS_HINT)
-        # With several exit nodes, the IPv6 query may reach one of release 1.2, which may not respond.
-        required_versions = (4, 6) if len(self._exits) == 1 else (4,)
-        for target in unanswered:
-            if (version := target.address.version) in required_versions:
-                raise LocalError(NO_ANSWER, f"IPv{version} gets no answer through the exit node", _STATUS_HINT)
-        return targets[0]  # It has responded: IPv4 comes first, and is required.
+        if unanswered:
+            version = unanswered[0].address.version
+            raise LocalError(NO_ANSWER, f"IPv{version} gets no answer through the exit node", _STATUS_HINT)
 
     def _check_own_resolvers(self) -> None:
         """Run step 3. Raises `LocalError` if all DNS servers bypass the exit node and none responds."""

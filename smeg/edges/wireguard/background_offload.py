@@ -7,8 +7,8 @@ from collections.abc import Collection
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from smeg.edges.wireguard.relay_offload import RelayOffload
+from smeg.model.tunnels.flow import Flow
 from smeg.relaying.port import OffloadResult
-from smeg.relaying.table import Flow
 
 
 class BackgroundOffload:

@@ -37,12 +37,13 @@ from smeg.edges.wireguard.background_offload import BackgroundOffload
 from smeg.edges.wireguard.relay_offload import RelayOffload, loopback_accepts_relayed
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
+from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
 from smeg.model.tunnels.interface import INITIATION_BYTES
 from smeg.paths.evidence.path_probes import MAGIC
 from smeg.public_addresses import is_public
-from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
+from smeg.relaying.local_addresses import LocalAddresses
 from smeg.relaying.port import OffloadResult, Outgoing
-from smeg.relaying.table import COOKIE, COOKIE_BYTES, DATA, INITIATION, MIN_DATA_BYTES, RESPONSE, RESPONSE_BYTES, Flow
+from smeg.relaying.table import COOKIE, COOKIE_BYTES, DATA, INITIATION, MIN_DATA_BYTES, RESPONSE, RESPONSE_BYTES
 
 _HANDSHAKE_SIZES = {INITIATION: INITIATION_BYTES, RESPONSE: RESPONSE_BYTES, COOKIE: COOKIE_BYTES}
 _HANDSHAKE_BODY = b"|".join(b".{%d}" % (size - len(header)) for header, size in _HANDSHAKE_SIZES.items())

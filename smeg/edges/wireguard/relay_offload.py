@@ -27,10 +27,10 @@ from smeg.edges.wireguard.gro import may_coalesce, wireguard_uses_udp_gro
 from smeg.edges.wireguard.relay_rules import EMPTY_RULESET, LOOPBACK_INDEX, Route, Ruleset
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem
+from smeg.model.tunnels.flow import Flow
 from smeg.model.tunnels.path_state import LOCALHOST, LOOPBACK_SYSCTLS
 from smeg.problems.host import SLOW_RELAY
 from smeg.problems.nftables import nft_remedy
-from smeg.relaying.table import Flow
 
 _MIN_NFT_FOR_RAW_KEYS = (1, 0, 6)
 """The oldest nft known to accept raw payload expressions in map keys. Some older ones crash on them."""

@@ -14,7 +14,7 @@ from pyroute2.netlink.rtnl import fibmsg
 from pyroute2.netlink.rtnl.ifaddrmsg import IFA_F_NODAD, ifaddrmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
-from smeg.edges.netlink.route_decoding import FAMILIES as FAMILIES
+from smeg.edges.netlink.route_decoding import FAMILIES
 from smeg.model.host_setup.kernel_routing import (
     ANY,
     MAIN_TABLE,

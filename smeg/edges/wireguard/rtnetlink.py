@@ -19,9 +19,10 @@ from pyroute2.netlink.rtnl.ifinfmsg import IFF_UP, ifinfmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
 from smeg.edges.netlink.requests import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
+from smeg.edges.netlink.route_decoding import FAMILIES
 from smeg.edges.wireguard import route_messages as codec
 from smeg.edges.wireguard.errors import GONE_ERRNOS, check_ipv6, interface_gone, translate_errors
-from smeg.edges.wireguard.route_messages import FAMILIES, message
+from smeg.edges.wireguard.route_messages import message
 from smeg.model.host_setup.kernel_routing import PROTOCOL, Address, ForeignRule, KernelRoute, RoutingRule
 from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.problems.interfaces import NO_POLICY_ROUTING

@@ -53,7 +53,7 @@ RELAY = """
 import sys
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.relay_offload import RelayOffload
-from smeg.relaying.table import Flow
+from smeg.model.tunnels.flow import Flow
 from smeg.replacing import replace
 
 relay = RelayOffload(40000)

@@ -64,7 +64,7 @@ RELAY = """
 import os
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.relay_offload import RelayOffload
-from smeg.relaying.table import Flow
+from smeg.model.tunnels.flow import Flow
 from smeg.replacing import replace
 
 flows = {Flow(Endpoint("10.77.0.8", 51820), 5, Endpoint("10.77.0.9", 51820), 1452)}
