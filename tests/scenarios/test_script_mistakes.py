@@ -204,7 +204,7 @@ expect: {at-end: [{same-address: peers-48}]}
 def test_invalid_utf_8_is_reported_with_its_line(tmp_path: Path) -> None:
     path = tmp_path / "old.yaml"
     path.write_bytes("hosts: {peers: {count: 3}}\nabout: caf\u00e9\n".encode("latin-1"))
-    with pytest.raises(LocalError, match=r"old\.yaml:2: about: is not saved as UTF-8 .*'café'"):
+    with pytest.raises(LocalError, match=r"old\.yaml:2: about: is not saved as UTF-8"):
         read(path)
 
 

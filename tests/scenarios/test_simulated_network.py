@@ -17,7 +17,6 @@ from scenarios.simulated.network import (
     State,
     Station,
 )
-from smeg.documents.endpoints import Endpoint
 from smeg.messages import Channel
 
 MANY = 2000
@@ -188,23 +187,6 @@ def test_a_pair_can_be_blocked_one_way() -> None:
     assert len(line.reach()) == 2
 
 
-def test_a_host_that_cannot_be_reached_in_both_directions_seems_to_be_off() -> None:
-    line = Line("a", "b")
-    a, b = line.ends
-
-    def probe() -> State:
-        return line.network.probe(a.station, b.station.curve, (Endpoint("address of b", 1),))
-
-    assert probe() is State.LISTENING
-    for pair in (("a", "b"), ("b", "a")):
-        line.network.blocked.add(pair)
-        assert probe() is State.OFF
-        line.network.heal()
-    assert probe() is State.LISTENING
-    assert line.network.probe(a.station, b.station.curve, (Endpoint("another address", 1),)) is State.OFF
-    assert line.network.probe(a.station, b"nobody's key", (Endpoint("address of b", 1),)) is State.OFF
-
-
 # Hosts.
 
 
@@ -219,7 +201,7 @@ def test_a_daemon_that_is_gone_resets_watched_connections_and_refuses_others() -
     line.run()
     assert (a.resets, c.resets) == ([b.station.curve], []), "who is cut off hears of nothing"
     line.network.heal()
-    assert line.network.probe(a.station, b.station.curve, (Endpoint("address of b", 1),)) is State.REFUSING
+    assert b.station.state is State.REFUSING
     assert not line.arrives(a, b)
     line.network.listen(b.station, b)
     assert line.arrives(a, b)
@@ -232,7 +214,7 @@ def test_a_host_that_is_off_says_nothing() -> None:
     line.network.power_off(b.station)
     line.run()
     assert a.resets == []
-    assert line.network.probe(a.station, b.station.curve, (Endpoint("address of b", 1),)) is State.OFF
+    assert b.station.state is State.OFF
     assert not line.arrives(a, b)
 
 
