@@ -85,8 +85,8 @@ class PayloadKind(bytes, Enum):
     sender's WireGuard expects a handshake."""
     DIAL_BACK_RESULT = b"J"
     """The response: the request id, then three octets that say whether TCP got through, whether UDP did, and whether
-    the test came from another network. They are missing if the peer could not try. Since protocol version 6 there is a
-    fourth octet: whether a ping through the mesh was answered."""
+    the test came from another network. They are missing if the peer could not try. A fourth octet may follow:
+    whether a ping through the mesh was answered."""
     TUNNEL_PACKETS = b"G"
     """WireGuard over TCP: a sequence number of 4 bytes, then packets for the receiver's interface."""
     TUNNEL_PACKETS_ACK = b"Z"

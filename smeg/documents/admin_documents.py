@@ -2,11 +2,10 @@
 
 To *seal* is to serialise and sign. `by` is the signing admin's certificate, and `seed` its secret key. `at` is the Unix
 time of signing, or 0 if unknown. `serial` orders a document's versions. Some documents have one number for both.
-For compatibility with released callers, two functions call `by` `admin`, and options are not keyword-only.
 
-So that release 0.1 forwards them, all admin documents have the wire format of an eviction (`Kind.REMOVE`), mostly of a
-derived key that no node has (`remove_keys.py`). `admin_fields` stores a document directly under a key, whereas
-`per_admin_fields` names a key as the *subject*, and stores one document about it for each admin.
+All admin documents have the wire format of an eviction (`Kind.REMOVE`), mostly of a derived key that no node has
+(`remove_keys.py`). `admin_fields` stores a document directly under a key, whereas `per_admin_fields` names a key as the
+*subject*, and stores one document about it for each admin.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ def seal_evict(
     mesh: str,
     node: NodeKey,
     serial: int,
-    admin: Document,
+    by: Document,
     seed: Secret,
     staying: frozenset[bytes],
     reason: str,
@@ -43,7 +42,7 @@ def seal_evict(
 ) -> Document:
     """Evict `node`, which joined with `invite`. The nodes that it admitted lose their membership, and with `closed` so
     do the other users of `invite`. `staying` has the key prefixes of the exceptions, at most `MAX_LIST_ENTRIES`."""
-    fields = admin_fields(node, serial, admin, listed=staying, reason=reason) | invite_fields(invite, closed)
+    fields = admin_fields(node, serial, by, listed=staying, reason=reason) | invite_fields(invite, closed)
     if at:
         fields = {"at": at, **fields}
     return seal(Kind.REMOVE, mesh, fields, seed)
@@ -157,14 +156,14 @@ def seal_forgotten_records(mesh: str, by: Document, seed: Secret, records: Itera
 
 
 def admin_fields(
-    key: NodeKey, serial: int, admin: Document, listed: Iterable[bytes] = (), reason: str = ""
+    key: NodeKey, serial: int, by: Document, listed: Iterable[bytes] = (), reason: str = ""
 ) -> dict[str, object]:
     """The JSON fields of all admin documents. `listed` has entries of 8 bytes, whose meaning depends on the type."""
     return {
         "node": encode(key),
         "serial": serial,
         "action": Action.EVICT.value,
-        "by": encode(admin.hash),
+        "by": encode(by.hash),
         "admitted": encode(b"".join(sorted(listed))),
         "reason": reason,
     }
@@ -175,7 +174,7 @@ def per_admin_fields(
 ) -> dict[str, object]:
     """Like `admin_fields`, with a storage key that is derived from `subject`, `invite` and the signer."""
     key = remove_keys.per_admin_key(subject, invite, node_key(seed))
-    return {"evicted": encode(subject), "at": at, **admin_fields(key, serial, admin=by, listed=listed)}
+    return {"evicted": encode(subject), "at": at, **admin_fields(key, serial, by, listed=listed)}
 
 
 def invite_fields(invite: bytes | None, closed: bool) -> dict[str, object]:

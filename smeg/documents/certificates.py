@@ -50,8 +50,8 @@ class Grant:
     expires: int
     """In seconds since 1970."""
     ephemeral: bool = False
-    """Whether the holder's documents are garbage-collected after it has gone. Older releases ignore this, so for a node
-    that has joined with an invitation, only the invitation decides."""
+    """Whether the holder's documents are garbage-collected after it has gone. For a node that has joined with an
+    invitation, only the invitation decides: stored node certificates may lack the flag."""
 
     def check_within(self, issuer: Grant) -> None:
         """Raise `RemoteError` (`too-broad`) if this grant allows more than that of the issuer."""
@@ -113,7 +113,7 @@ class InviteCertificate:
     uses: int
     grant: Grant
     term: int = 0
-    """The lifetime of the node certificates issued under this invite, in seconds. 0 if from release 0.1."""
+    """The lifetime of the node certificates issued under this invite, in seconds. 0 if signed by 0.1.0."""
     ends: int | None = None
     """When the memberships of its users end, unless a limit says otherwise (`limits.py`)."""
     is_for_guests: bool = False
@@ -131,7 +131,7 @@ class FormerKey(Struct, frozen=True):
 
 
 class Renewal(Struct, frozen=True):
-    """Additional data in a renewed certificate. Release 0.1 ignores it."""
+    """Additional data in a renewed certificate."""
 
     at: int
     """When the renewed certificate was issued, in seconds since 1970."""
@@ -158,7 +158,7 @@ class NodeCertificate(Struct, frozen=True):
     """Normally the Unix time of the join. It grows with every certificate of a node, except in a renewal."""
     grant: Grant
     proof: bytes = b""
-    """Proves that the node holds its two X25519 keys (`exchange_proofs.py`). Empty if from release 0.1."""
+    """Proves that the node holds its two X25519 keys (`exchange_proofs.py`). Empty if signed by 0.1.0."""
     renewal: Renewal | None = None
     """Set if an admin has renewed an earlier certificate of the node. Both have the same serial number."""
 
@@ -247,7 +247,7 @@ def new_countersignature(certificate: Document, by: bytes, at: int, seed: Secret
 
 
 def _read_proof(fields: Fields) -> bytes:
-    """Empty if the proof is malformed: release 0.1 accepts such a certificate, and members must agree."""
+    """Empty if the proof is malformed: such a certificate may be stored, and members must agree."""
     try:
         pieces = fields.texts("proof", max_items=PROOF_BYTES // KEY_BYTES, max_bytes=2 * KEY_BYTES)
         return b"".join(map(from_base64, pieces))
@@ -256,7 +256,7 @@ def _read_proof(fields: Fields) -> bytes:
 
 
 def _read_renewal(fields: Fields) -> Renewal | None:
-    """None if absent or malformed: release 0.1 accepts such a certificate, and members must agree."""
+    """None if absent or malformed: such a certificate may be stored, and members must agree."""
     try:
         at = fields.integer("renewed", 0, MAX_TIME)
         former = _read_former(fields)
@@ -274,12 +274,12 @@ def _read_renewal(fields: Fields) -> Renewal | None:
 
 
 def _read_end(value: object) -> int | None:
-    """None if absent or malformed: release 1.6 accepts such an invitation, and members must agree."""
+    """None if absent or malformed: such an invitation may be stored, and members must agree."""
     return value if type(value) is int and 0 <= value <= MAX_END else None
 
 
 def _read_guest(fields: Fields) -> bool:
-    """False if absent or malformed: release 1.8 accepts such a certificate, and members must agree."""
+    """False if absent or malformed: such a certificate may be stored, and members must agree."""
     return fields.unchecked("guest") is True
 
 

@@ -98,7 +98,7 @@ def x25519_public(secret: Secret) -> bytes:
 def shared_secret(secret: Secret, other: bytes) -> bytes:
     """The Diffie-Hellman value of a secret and the X25519 key `other`. Raises `RemoteError`.
 
-    `other` may have a small order even in a valid certificate, because earlier releases accept such keys."""
+    `other` may have a small order even in a valid certificate, because certificates are not checked for that."""
     if len(other) != KEY_BYTES:
         raise RemoteError("bad-key", f"an X25519 key has {KEY_BYTES} bytes, not {len(other)}")
     try:

@@ -2,7 +2,7 @@
 
 A member chooses which of its certificates it presents, so no certificate can take a permission away. A limit can: it is
 a mesh-wide setting (`smeg/model/settings/limits.py`), which all members apply to every certificate of its holder.
-It does not cover the role, because older releases ignore limits, and all members have to agree on who is a peer.
+It does not cover the role, because all members have to agree on who is a peer.
 """
 
 from __future__ import annotations

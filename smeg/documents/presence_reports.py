@@ -1,7 +1,6 @@
 """Packs presence reports: once a month each member writes the date, and the members it sees, into its node record.
 
-With them, a mesh without an admin knows which members still exist (`smeg.membership.presence`). Releases 0.1 and 1.1
-store and forward this field without reading it.
+With them, a mesh without an admin knows which members still exist (`smeg.membership.presence`).
 """
 
 from __future__ import annotations
@@ -50,6 +49,6 @@ def read_presence_report(packed: bytes) -> PresenceReport | None:
 
 def presence_report_in(value: object) -> bytes:
     """The report in a field of a record, still packed. A malformed field is ignored, but the record is still accepted:
-    older releases accept it, and all replicas must converge."""
+    it may be stored already, and all replicas must converge."""
     packed = from_base64_or_empty(value)
     return packed if read_presence_report(packed) is not None else b""

@@ -30,13 +30,13 @@ MAX_PROFILE_JSON_BYTES = 1536
 _UNASSIGNED = "Cn"  # The Unicode category of code points that have no character yet.
 PROTOCOLS = ("tcp", "udp")
 FIELDS = ("alias", "description", "services", "text")
-"""The fields of a record that make up the profile. If some releases would refuse the description, `text` has all of it,
-and `description` has the part that every release accepts."""
+"""The fields of a record that make up the profile. If some members might refuse the description, `text` has all of it,
+and `description` has the part that every member accepts."""
 
 _SERVICE = re.compile(r"(?=[a-z0-9-]{1,15}\Z)(?=.*[a-z])[a-z0-9]+(?:-[a-z0-9]+)*")
 """A service name of RFC 6335, 5.1, in lower case."""
 _OLD_EMOJI = re.compile("[\U0001f1e6-\U0001f1ff\U0001f300-\U0001f64f\U0001f680-\U0001f6c5\U0001f900-\U0001f9ff]")
-"""Emoji of Unicode 14 and before, which all releases know."""
+"""Emoji of Unicode 14 and before, which every supported Python knows."""
 _ATTRIBUTE = re.compile(r"[\x20-\x3c\x3e-\x7e]+(?:=.*)?")
 """`key` or `key=value` (RFC 6763, 6.4)."""
 
@@ -117,7 +117,7 @@ class NodeProfile(Struct, frozen=True):
 
     def fields(self) -> dict[str, Any]:
         """The fields for a record. Empty fields are left out."""
-        printable = _printable_in_all_releases(self.description)
+        printable = _printable_everywhere(self.description)
         full_text = self.description if printable != self.description else ""
         texts = {"alias": self.alias, "description": printable, "text": full_text}
         fields: dict[str, Any] = {name: text for name, text in texts.items() if text}
@@ -130,9 +130,9 @@ class NodeProfile(Struct, frozen=True):
         return {"alias": self.alias, "description": self.description, "services": services}
 
 
-def _printable_in_all_releases(description: str) -> str:
-    """The part of a description that all releases consider printable. A release refuses a whole record for one
-    character that its version of Unicode does not know, and some also refuse shaping characters."""
+def _printable_everywhere(description: str) -> str:
+    """The part of a description that is printable in the Unicode version of every supported Python. Members must agree
+    on whether a record is valid, and stored records have exactly this part beside their full text."""
     if description.isascii():
         return description
     return "".join(each for each in without_shaping(description) if each.isprintable() and _is_old_character(each))
@@ -158,14 +158,14 @@ def read_profile(fields: Mapping[str, object]) -> NodeProfile:
     if not isinstance(description, str):
         raise ValueError("the description is not text")
     if without_shaping(description) != description:
-        raise ValueError("the description holds characters that other releases refuse")
+        raise ValueError("the description holds characters that other members refuse")
     services = fields.get("services", [])
     if not isinstance(services, list) or len(services) > MAX_SERVICES:
         raise ValueError(f"the services are not a list of at most {MAX_SERVICES}")
 
     # `text` counts only if `description` is its reduced form: see `FIELDS`.
     full_text = fields.get("text")
-    if isinstance(full_text, str) and _printable_in_all_releases(full_text) == description:
+    if isinstance(full_text, str) and _printable_everywhere(full_text) == description:
         description = full_text  # If it is invalid, `NodeProfile` refuses it, as the released readers of `text` do.
     return NodeProfile(alias, description, tuple(read_service(each, skip_unassigned=True) for each in services))
 

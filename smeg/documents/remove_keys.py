@@ -1,6 +1,6 @@
 """Derives the keys under which the replicated map of evictions stores the other admin documents (`removes.py`).
 
-Release 0.1 replicates only that map, which is keyed by node. So each derived key is the Ed25519 key of a node that does
+That map is keyed by node, in the database and on the wire. So each derived key is the Ed25519 key of a node that does
 not exist. Anybody can compute its secret key, but a node that uses one counts as evicted.
 
 A `…_key` function returns a document's key in the map, and takes the signing admin's public key as `by`. A `…_subject`

@@ -13,8 +13,8 @@
 | `ForgottenRecords` | The nodes of these records are dead, and no longer members. | `per_admin_key` |
 | `HistoryList` | These entries belong to the audit log of the mesh. | `history_list_key` |
 
-They share one format so that release 0.1, which knows only the first two, still stores and forwards the others: it
-reads them as evictions of nodes that do not exist (`remove_keys.py`). `admin_documents.py` signs them.
+They share one stored format, so a member stores and forwards even a type that it does not know: it reads it as the
+eviction of a node that does not exist (`remove_keys.py`). `admin_documents.py` signs them.
 A join token is the text form of one invitation.
 
 A new type needs a class here, a case in `_typed_by_subject`, a key in `remove_keys.py`, and a function that signs it.
@@ -57,7 +57,7 @@ class Remove(Struct, frozen=True, kw_only=True):
     serial: int
     """In leaves and evictions, the highest certificate serial number that is revoked. Otherwise a version."""
     at: int = 0
-    """When it was signed, in seconds since 1970; 0 if that is not known, as in release 0.1."""
+    """When it was signed, in seconds since 1970; 0 if the document does not say."""
 
     @property
     def hash(self) -> bytes:
@@ -110,7 +110,7 @@ class Revocation(AdminDocument, frozen=True, kw_only=True):
     staying: frozenset[bytes]
     """Key prefixes of the nodes that stay, although they used that invitation or the evicted node admitted them."""
     closed: bool
-    """Whether all other users of the invitation lose their membership. Release 0.1 ignores this."""
+    """Whether all other users of the invitation lose their membership."""
 
     def expected_key(self, signer: bytes) -> NodeKey:
         return self.node if self.subject == self.node else remove_keys.per_admin_key(self.subject, self.invite, signer)
@@ -167,7 +167,7 @@ class SettingPart(AdminDocument, frozen=True, kw_only=True):
     part: int
     parts: int
     causal_context: CausalContext | None = None
-    """None if release 1.2 has signed it."""
+    """None if signed by 1.2.0."""
 
     def __hash__(self) -> int:
         # `causal_context` is not hashable.
@@ -282,7 +282,7 @@ def _admin_attributes(document: AdminDocument) -> dict[str, Any]:
 
 
 def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
-    """Convert a document that was parsed as an eviction to its actual type, by the fields that later releases added."""
+    """Convert a document that was parsed as an eviction to its actual type, by its additional fields."""
     common = _admin_attributes(eviction)
     listed = eviction.staying
     admin = fields.blob("admin", MAX_DOCUMENT)
@@ -321,7 +321,7 @@ def _typed_by_subject(eviction: PermanentEviction, fields: Fields, part: int, pa
         value = fields.blob("value", MAX_DOCUMENT)
         before = fields.integer("expired", 0, MAX_TIME, default=0)
     except RemoteError:
-        # Older releases do not know these fields and accept the document. Members must agree.
+        # The document is still a valid eviction, and may be stored as one. Members must agree.
         return eviction
     if before and subject == remove_keys.expired_tokens_subject(eviction.by, period_ending_at(before)):
         return ExpiredTokens(**_admin_attributes(eviction), before=before, in_use=listed)

@@ -2,7 +2,7 @@
 
 A long value is split into several documents, which are valid only together. While the parts of a new version arrive,
 the previous version stays complete. An empty value means unset. `smeg.model.settings.merged_state` picks the winner.
-Each part has the wire format of an eviction (`Kind.REMOVE`), so that release 0.1, which has no settings, forwards it.
+Like every admin document, each part has the wire format of an eviction (`Kind.REMOVE`).
 """
 
 from __future__ import annotations
@@ -37,9 +37,9 @@ class Setting:
     at: int
     """When it was signed, in seconds since 1970."""
     tie_break: bytes
-    """The hash of its first document. Of two versions with one number, release 1.2 prefers the greater hash."""
+    """The hash of its first document. Of two versions with one number, that with the greater hash is higher."""
     causal_context: CausalContext | None = field(default=None, compare=False)
-    """The version vectors. None if release 1.2 has signed it."""
+    """The version vectors. None if signed by 1.2.0."""
     key: bytes = b""
     """The key of its first document in the replica."""
     original_at: int = 0
@@ -57,9 +57,9 @@ def seal_setting(
     causal_context: CausalContext | None = None,
     token: TokenSummary | None = None,
 ) -> list[Document]:
-    """Sign a version of a setting. The value has at most `MAX_VALUE_BYTES` bytes. Without a `causal_context`, the
-    documents are those of release 1.2. A setting that describes a join `token`, such as the ACL tags that the token
-    assigns, is garbage-collected along with that token."""
+    """Sign a version of a setting. The value has at most `MAX_VALUE_BYTES` bytes. Without a `causal_context`, readers
+    estimate its version vector. A setting that describes a join `token`, such as the ACL tags that the token assigns,
+    is garbage-collected along with that token."""
     chunks = [value[start : start + PART_BYTES] for start in range(0, len(value), PART_BYTES)]
     if not chunks:
         chunks = [b""]  # Unsetting a value takes a document too.
@@ -108,5 +108,5 @@ def _assemble(parts: list[SettingPart]) -> Setting:
 
 
 def highest_versions(documents: Iterable[AdminDocument]) -> dict[str, Setting]:
-    """The highest version of each setting, which is the one that release 1.2 uses."""
+    """The highest version of each setting. After concurrent changes, that need not be the one in force."""
     return {name: settings[0] for name, settings in complete_versions(documents).items()}

@@ -41,7 +41,7 @@ MAX_PREFIXES = 64
 
 
 class Kind(StrEnum):
-    """The kind of a document. Newer types of admin decision reuse `REMOVE`, so that release 0.1 forwards them."""
+    """The kind of a document. All admin documents are `REMOVE`, so members forward types that they do not know."""
 
     ADMIN = "admin"  # The certificate of an admin.
     INVITE = "invite"  # The certificate of an invitation.

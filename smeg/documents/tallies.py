@@ -49,7 +49,7 @@ class Tally(NamedTuple):
 
 
 def read_tally(packed: bytes) -> Tally | None:
-    """None if it is empty or malformed. Older releases accept a record with any tally, and members must agree."""
+    """None if it is empty or malformed. A stored record may have any tally, and members must agree."""
     entries, rest = divmod(len(packed) - _HEADER.size, _ENTRY.size)
     if rest or not 0 <= entries <= MAX_COUNTS:
         return None

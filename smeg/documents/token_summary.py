@@ -42,6 +42,6 @@ def token_fields(token: TokenSummary | None) -> dict[str, object]:
 
 
 def read_token_summary(value: object) -> TokenSummary | None:
-    """None if it is missing or malformed: older releases accept such a document, and members must agree."""
+    """None if it is missing or malformed: such a document may be stored, and members must agree."""
     packed = from_base64_or_empty(value)
     return TokenSummary(*_PACKED.unpack(packed)) if len(packed) == _PACKED.size else None

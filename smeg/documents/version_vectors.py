@@ -1,7 +1,7 @@
 """Serialises the causal context of a setting's version (`lineage` in the JSON): its version vector and its origin.
 
-A version is either a *change* made by an admin, or a *copy* of the winning change. Release 1.2 ignores the context and
-takes the highest version number, so a daemon signs a copy whenever the winner does not have that number.
+A version is either a *change* made by an admin, or a *copy* of the winning change. A daemon signs a copy to end a
+trial, to record a verdict on clocks, and whenever the winner does not have the highest version number.
 `smeg.model.settings.merged_state` uses the context to pick the winner.
 """
 
@@ -36,7 +36,7 @@ class SettingChange(Struct, frozen=True):
     hash: bytes
     """The first 8 bytes of the hash of its first document."""
     is_legacy: bool = False
-    """Whether release 1.2 has signed it. Then `seen` is an estimate."""
+    """Whether it was signed without a causal context, by 1.2.0. Then `seen` is an estimate."""
     admin: bytes = b""
     """The public key of that admin. Only copies name it."""
 
@@ -91,8 +91,8 @@ def _vector_as_json(seen: VersionVector) -> list[dict[str, Any]]:
 
 
 def read_causal_context(content: object, version: int) -> CausalContext | None:
-    """Parse the context of the version with this number. None if it is missing or malformed: release 1.2 accepts the
-    document anyway, and members must agree. A vector may hold only lower numbers, so causality has no cycles."""
+    """Parse the context of the version with this number. None if it is missing or malformed: such a document may be
+    stored, and members must agree. A vector may hold only lower numbers, so causality has no cycles."""
     try:
         fields = _fields(content)
         original = None

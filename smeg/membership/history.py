@@ -26,8 +26,7 @@ from smeg.documents.signed_settings import complete_versions
 from smeg.documents.signing import document_hash
 from smeg.membership.admins import is_founder
 from smeg.membership.document_store import DocumentStore
-from smeg.membership.history_entry import HistoryEntry as HistoryEntry
-from smeg.membership.history_entry import HistoryEvent as HistoryEvent
+from smeg.membership.history_entry import HistoryEntry, HistoryEvent
 from smeg.membership.history_subjects import Subjects
 from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.settings.setting_kinds import kind_of_setting
@@ -150,7 +149,7 @@ def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
     """The ids of the entries that an admin lists.
 
     `CHANGED` is not listed: it cannot be hidden, because the node's record refers to the new certificate. The entries
-    of settings are not listed, because older releases would report them as missing. Nor are `ephemeral` entries,
+    of settings are not listed, because 1.9.0 would report them as missing. Nor are `ephemeral` entries,
     which would be missing after garbage collection.
     """
     listed_events = set(HistoryEvent) - {HistoryEvent.CHANGED}

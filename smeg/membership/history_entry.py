@@ -25,7 +25,7 @@ class HistoryEvent(StrEnum):
 
 class HistoryEntry(Struct, frozen=True):
     at: int
-    """In seconds since 1970, by the clock of the signer; 0 if the document does not say, as in release 0.1."""
+    """In seconds since 1970, by the clock of the signer; 0 if the document does not say."""
     what: HistoryEvent | str
     about: bytes
     """The key of the node, admin or device. For a token, the first 8 bytes of the invite's hash."""

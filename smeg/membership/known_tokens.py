@@ -30,7 +30,7 @@ class KnownToken(Struct, frozen=True):
     invitation: InviteCertificate | None
     """None for another admin's unused token."""
     summary: TokenSummary | None
-    """None if that admin's release did not publish the token's deadline."""
+    """None if the admin's document has no deadline, as in some stored ones."""
     tags: frozenset[str]
     ends: int | None
     """When the access of its users ends, in seconds since 1970."""

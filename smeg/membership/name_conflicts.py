@@ -47,7 +47,7 @@ def without_renamed(members: Mapping[NodeKey, Member], name: str, holders: tuple
 def name_keepers(members: Mapping[NodeKey, Member], namesakes: Collection[NodeKey]) -> list[NodeKey]:
     """The members that keep a name, because they had it first. `namesakes` are all members with this name.
 
-    There are several if they took the name at the same moment, or run a release without `earlier_holders`.
+    There are several if they took the name at the same moment, or if their stored records lack `earlier_holders`.
     """
     if len(namesakes) < 2:
         return list(namesakes)

@@ -162,7 +162,7 @@ class PresenceEvidence:
         """Whether the node of a record is still a member although its certificate has expired."""
         node = record.node
         if node not in self._seen and not record.presence_report:
-            # The node runs an older release, and no node with a newer one has ever seen it.
+            # A record from before 1.2.0 has no report, and no other member has reported seeing the node.
             return False
 
         today = min(wall // DAY, self._agreed_day)

@@ -4,7 +4,7 @@ The manifest (`smeg/model/storage/manifest.py`), stored outside the database, li
 access. A loss ends when the user accepts it, or when both of these hold:
 
 1. Every document of the manifest is present, or a later one under its key. This check is local, so members that are out
-   of date, or that cannot report their own loss (releases 0.1 to 1.5), cannot defeat it.
+   of date, or that do not know of their own loss, cannot defeat it.
 2. If the database was damaged: this node's replica equals that of an *intact* member, which has lost nothing. That
    covers what the manifest does not list, such as the uses of tokens.
 

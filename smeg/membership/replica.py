@@ -173,8 +173,8 @@ class Replica:
             self._derived_keys = self._derived_keys.set(document.subject, keys | {document.node})
 
     def evictions(self, node: NodeKey) -> list[NodeEviction]:
-        """The latest eviction of a node, and the permanent copies of its evictions. Older releases read every admin
-        document as an eviction, so a document of any type under one of these keys counts as one here, too."""
+        """The latest eviction of a node, and the permanent copies of its evictions. A member reads a type that it
+        does not know as an eviction. Members must agree, so any document under one of these keys counts as one."""
         keys = (node, *self._derived_keys.get(node, ()))
         documents = (self.admin_documents[key] for key in keys if key in self.admin_documents)
         return [each if isinstance(each, NodeEviction) else read_as_eviction(each.document) for each in documents]

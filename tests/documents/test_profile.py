@@ -141,7 +141,7 @@ ANY_SCRIPT = {
     "🏴\U000e0067\U000e0062\U000e0065\U000e006e\U000e0067\U000e007f pub": "🏴 pub",
     "\U0001fae9 tired": " tired",
 }
-"""Descriptions, and the part of each that is in the field that release 1 reads."""
+"""Descriptions, and the part of each that is in the field `description`."""
 
 
 @pytest.fixture(scope="module")
@@ -154,7 +154,7 @@ def ask() -> Ask:
 
 
 @pytest.mark.parametrize("text", ANY_SCRIPT)
-def test_a_description_may_be_in_any_script_and_every_release_can_read_its_record(ask: Ask, text: str) -> None:
+def test_a_description_may_be_in_any_script_and_every_member_can_read_its_record(ask: Ask, text: str) -> None:
     profile = NodeProfile(description=ask("put-description", description=text)["description"])
     assert profile.description == text
     assert profile.fields()["description"] == ANY_SCRIPT[text]

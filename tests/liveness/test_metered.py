@@ -10,7 +10,6 @@ import pytest
 
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.gossip_versions import VERSION, Since
 from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.heartbeat import METERED_INTERVAL
 from smeg.liveness.probes import METERED_TIMEOUT
@@ -24,10 +23,9 @@ KNOWN = members(4, 2)
 CLIENTS = KNOWN.rings.clients
 
 
-def with_metered(*clients: NodeKey, protocol: int = VERSION) -> Members:
+def with_metered(*clients: NodeKey) -> Members:
     found = {key: replace(KNOWN[key], record=replace(KNOWN[key].record, client=METERED)) for key in clients}
-    other = KNOWN.rings.peers[0]
-    return KNOWN.change({**found, other: replace(KNOWN[other], record=replace(KNOWN[other].record, protocol=protocol))})
+    return KNOWN.change(found)
 
 
 class Line(Bench):
@@ -106,12 +104,7 @@ def test_a_metered_laptop_that_slept_is_back_soon() -> None:
     assert bench.run(30.0, bench.agree)
 
 
-@pytest.mark.parametrize("protocol", [1, Since.IDLE_EPOCHS - 1])
-def test_no_client_is_metered_while_a_member_runs_an_older_version(protocol: int) -> None:
-    """An older version would take the client's silence for death."""
-    metered = CLIENTS[0]
-    mixed = with_metered(metered, protocol=protocol)
-    assert mixed.metered == frozenset()
-    old = KNOWN.rings.peers[0]
-    upgraded = replace(mixed[old], record=replace(mixed[old].record, protocol=VERSION))
-    assert mixed.change({old: upgraded}).metered == {metered}
+def test_a_client_is_metered_even_beside_an_unsupported_member() -> None:
+    peer = KNOWN[KNOWN.rings.peers[0]]
+    unsupported = replace(peer, record=replace(peer.record, protocol=1))
+    assert with_metered(CLIENTS[0]).change({peer.key: unsupported}).metered == {CLIENTS[0]}

@@ -11,8 +11,6 @@ from smeg.liveness.heartbeat import HEARTBEAT_INTERVAL
 from smeg.liveness.heartbeat_schedule import TO_ALL_EVERY, TO_ALL_FOR
 from smeg.liveness.monitored_member import FIRST_PING_AHEAD, MISSED_AFTER, PRIMARY_OBSERVERS, STAGGER, MonitoredMember
 from smeg.model.membership.members import Members
-from smeg.model.membership.rings import RINGS
-from smeg.replacing import replace
 from smeg.wire import PayloadKind, pack
 from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import Bench, members
@@ -59,13 +57,6 @@ def test_all_observers_get_a_heartbeat_before_idle_connections_are_closed() -> N
     bench.run(TO_ALL_EVERY + 2 * TO_ALL_FOR)
     observers = {(key, observer) for key in known for observer in known.rings.observers(key)}
     assert observers <= heard.keys()
-
-
-@pytest.mark.slow
-def test_as_long_as_a_member_runs_release_1_all_observers_get_every_beat() -> None:
-    key, member = next(iter(KNOWN.items()))
-    old = KNOWN.change({key: replace(member, record=replace(member.record, protocol=1))})
-    assert beats_of_each(quiet(known=old), 10.0) > RINGS - 2
 
 
 @pytest.mark.slow

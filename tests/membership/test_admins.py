@@ -264,5 +264,5 @@ def test_a_removed_admin_can_hide_no_eviction_in_an_admin_change(appointing: boo
     steps = [SECOND.admin.raw, change.raw], ends(None, SECOND)
     for documents in reversed(steps) if removed_first else steps:
         store.take(documents)
-    assert change.raw in [each.raw for each in store.replica.admin_changes.values()], "as on older nodes"
+    assert change.raw in [each.raw for each in store.replica.admin_changes.values()], "it is stored all the same"
     assert set(store.members) == {FOUNDER.key, VICTIM.key, INVITED[0].key}

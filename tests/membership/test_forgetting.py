@@ -6,7 +6,6 @@ import pytest
 
 from smeg.documents.admin_documents import seal_forgotten_records
 from smeg.documents.records import MAX_LIST_ENTRIES
-from smeg.liveness.member_states import MemberState, MemberStates, StateUpdate
 from smeg.membership.roster import Verdict
 from tests.helpers.builders import WALL, MadeMesh, NodeStore, record_of, secret
 
@@ -44,29 +43,3 @@ def test_a_full_list_fits_into_a_document() -> None:
     store = NodeStore(MESH.id)
     store.take([*DEAD.documents(), seal_forgotten_records(MESH.id, MESH.admin, MESH.admin_seed, records, WALL).raw])
     assert list(store.roster.forgotten) == [DEAD.key]
-
-
-def test_beside_older_releases_the_digest_of_the_deaths_includes_the_forgotten() -> None:
-    death = StateUpdate(DEAD.key, 0, 5, MemberState.DEAD)
-    older, newer = MemberStates(0.0), MemberStates(0.0)
-    older.merge(death, 0.0, outdated=False)
-    newer.set_forgotten({DEAD.key})
-    for _ in range(2):
-        newer.merge_if_forgotten(death)
-    assert newer.digest == older.digest
-    assert not newer.pruned
-    newer.set_forgotten(())
-    assert newer.digest == 0
-
-
-def test_the_order_of_the_updates_about_a_forgotten_node_does_not_matter() -> None:
-    death, refutation = StateUpdate(DEAD.key, 0, 5, MemberState.DEAD), StateUpdate(DEAD.key, 1, 5, MemberState.ALIVE)
-    for order in ((refutation, death), (death, refutation)):
-        states = MemberStates(0.0)
-        states.set_forgotten({DEAD.key})
-        for update in order:
-            states.merge_if_forgotten(update)
-        assert states.digest == 0
-        assert list(states.reports_of_forgotten.values()) == [refutation], "a repair passes the refutation on"
-        states.set_forgotten(())
-        assert states.digest == 0

@@ -11,7 +11,6 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import possession_proof, x25519_public
 from smeg.documents.records import MAX_RECORD_BYTES, OwnRecord
 from smeg.documents.tallies import MAX_COUNTS, Count, Tally, read_tally, uses_by_invite
-from smeg.gossip_versions import Since
 from smeg.membership import history
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.roster import Verdict
@@ -120,20 +119,13 @@ def test_evicted_and_orphaned_jobs_stay_out_when_they_return_with_new_records() 
 
 
 @pytest.mark.slow
-def test_nothing_is_dropped_while_an_older_release_is_a_member() -> None:
+def test_an_unsupported_member_does_not_hold_back_garbage_collection() -> None:
     fleet = Fleet(1, peers=2)
     peer, old = fleet.peers[0], fleet.mesh.founder("old")
-    peer.receive([*old.certificates, old.record(1, OwnRecord("old", protocol=Since.EPHEMERAL - 1)).raw])
+    peer.receive([*old.certificates, old.record(1, OwnRecord("old", protocol=6)).raw])
     (job,) = finished_jobs(fleet, 1)
     fleet.run(UNTIL_DROPPED)
-    assert peer.knows(job)
-    peer.receive([old.record(2).raw])
-    fleet.run(HOUR)
     assert not peer.knows(job)
-
-    peer.receive([old.record(3, OwnRecord("old", protocol=Since.EPHEMERAL - 1)).raw])
-    peer.receive([*job.certificates, job.record(1, OwnRecord("job", lease_end=fleet.wall - 2 * DAY)).raw])
-    assert peer.knows(job), "after a downgrade, the replicas can still become equal"
     assert peer.uses(fleet.token) == 1
 
 
@@ -250,7 +242,7 @@ def test_ephemeral_members_are_in_the_history_but_not_in_its_signed_lists() -> N
 
 
 @pytest.mark.parametrize("junk", ["", "!", "AAAA", 7, None, [1]])
-def test_a_record_with_a_malformed_end_or_tally_is_valid_as_in_older_releases(junk: object) -> None:
+def test_a_record_with_a_malformed_end_or_tally_is_valid(junk: object) -> None:
     node = Fleet(1, peers=1).peers[0].node
     record = record_of(node.record(1, OwnRecord("node", extra={"ends": [junk], "tally": junk})))
     assert (record.lease_end, read_tally(record.tally)) == (0, None)

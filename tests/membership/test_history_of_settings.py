@@ -84,8 +84,8 @@ def test_each_change_has_one_line_with_its_signer(exported: tuple[Mapping[str, A
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("release", [each for each in COMMITS if each > 1])
-def test_older_releases_verify_the_history_and_miss_nothing(
+@pytest.mark.parametrize("release", [max(COMMITS)])
+def test_the_last_release_verifies_the_history_and_misses_nothing(
     release: int, exported: tuple[Mapping[str, Any], Path], tmp_path: Path
 ) -> None:
     command = ["smeg-cli", "--json", "history", "--verify", exported[1]]
@@ -112,7 +112,7 @@ def test_older_releases_verify_the_history_and_miss_nothing(
         ("of-a-later-release", b"value", []),
     ],
     ids=[
-        "release 5",
+        "no name",
         "control character",
         "odd reason",
         "no key",

@@ -94,13 +94,13 @@ def test_a_malformed_report_is_ignored(packed: bytes) -> None:
     assert (found is not None) == fits
 
 
-def test_a_member_of_an_older_release_stays_as_long_as_others_see_it() -> None:
+def test_a_member_without_a_presence_report_stays_as_long_as_others_see_it() -> None:
     old = MEMBERS[2]
     for since, stays in ((0, True), (YEAR - 1, True), (YEAR, False)):
         reports = all_report(old, since)
         reports[2] = old.documents()
         assert (old.key in staying(reports)) == stays
-    # If no record says which members are there, as in older releases, all memberships have ended.
+    # If no record says which members are there, all memberships have ended.
     assert staying([node.documents() for node in MEMBERS]) == set()
 
 

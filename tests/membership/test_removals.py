@@ -214,7 +214,7 @@ def test_an_invite_is_good_for_others_if_a_user_had_been_evicted_before_and_came
     assert not store.roster.removals.is_invite_void(again.document.hash)
 
 
-def test_a_node_that_uses_the_key_of_a_history_list_is_evicted_as_older_releases_see_it() -> None:
+def test_a_node_that_uses_the_key_of_a_history_list_is_evicted() -> None:
     identity = Secret(blake2b(node_key(MESH.admin_seed) + b"\1", digest_size=32, person=b"smeg-history").digest())
     keys = node_key(identity), SECOND.wireguard_key, x25519_public(SECOND.curve)
     certificate = certify_node(MESH.admin, MESH.admin_seed, *keys, SECOND.serial, SECOND.given)

@@ -242,7 +242,7 @@ def test_a_key_belongs_to_the_node_with_a_proof_whatever_came_first() -> None:
         assert store.roster.verdict(double.key, WALL) is Verdict.KEY_CONFLICT
         store.take([victim.leave(5).raw])
         assert double.key in store.members, "nobody else claims the keys any more"
-    # Without any proof, as in release 1, both nodes stay, and the lower key gets the address.
+    # Without any proof, as in certificates of 0.1.0, both nodes stay, and the lower key gets the address.
     assert {old.key, twin.key} <= set(store_with(FOUNDER, SECOND, twin, old).members)
 
 

@@ -8,7 +8,6 @@ from random import Random
 import pytest
 
 from smeg import messages as m
-from smeg.documents.records import OwnRecord
 from smeg.errors import RemoteError
 from smeg.membership.core import Membership
 from smeg.membership.document_store import DocumentStore
@@ -20,6 +19,7 @@ from smeg.membership.state_transfer import (
     read_taken_numbers,
 )
 from smeg.model.membership.initial_sync import InitialSync
+from smeg.replacing import replace
 from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack, unpack
 from tests.helpers.builders import VERIFIER, WALL, Invite, MadeMesh, Node, NodeStore
 
@@ -53,7 +53,8 @@ def todays_state() -> list[bytes]:
     return StateTransfer(PEER.key, past().store).payloads_for(past().members[NEWCOMER.key])
 
 
-def state_of_release_3() -> list[bytes]:
+def unnumbered_state() -> list[bytes]:
+    """In the worst order: all records come before the removals."""
     replica, chain = past().replica, past().store.chain
     records = [record.raw for record in replica.records.values()]
     removes = [each.raw for each in (*replica.admin_documents.values(), *replica.leaves.values())]
@@ -118,8 +119,8 @@ def test_parts_may_overtake_each_other_and_come_twice(seed: int) -> None:
     assert newcomer.core.store.replica == past().replica
 
 
-def test_the_state_from_release_3_counts_when_its_removals_are_over() -> None:
-    newcomer, (*most, last) = Newcomer(), state_of_release_3()
+def test_an_unnumbered_state_counts_when_its_removals_are_over() -> None:
+    newcomer, (*most, last) = Newcomer(), unnumbered_state()
     newcomer.receive(*most[:-1])
     assert newcomer.snapshots()[-1].members.keys() <= {PEER.key, NEWCOMER.key}
     newcomer.receive(most[-1], last, pack(PayloadKind.RANGE_DIGESTS, []))
@@ -128,14 +129,16 @@ def test_the_state_from_release_3_counts_when_its_removals_are_over() -> None:
     assert newcomer.snapshots()[-1].members.keys() == past().members.keys()
 
 
-def test_a_newcomer_of_release_3_gets_the_payloads_that_it_knows_and_no_record_before_its_removal() -> None:
+def test_a_newcomer_with_an_unsupported_record_gets_numbered_parts_too() -> None:
     member = past().members[NEWCOMER.key]
-    old = NodeStore(MESH.id)
-    old.take([*NEWCOMER.certificates, NEWCOMER.record(1, OwnRecord("old", protocol=6)).raw])
-    for payloads in (
-        StateTransfer(PEER.key, past().store).payloads_for(old.members[member.key]),
-        past().store.repair.documents(past().replica),
-    ):
+    unsupported = replace(member, record=replace(member.record, protocol=6))
+    transfer = StateTransfer(PEER.key, past().store)
+    assert transfer.payloads_for(unsupported) == transfer.payloads_for(member)
+
+
+def test_no_record_is_sent_before_its_removal() -> None:
+    member_payloads, others = past().store.repair.full_state((PEER.key, NEWCOMER.key), past().members, reserved=0)
+    for payloads in ([*member_payloads, *others], past().store.repair.documents(past().replica)):
         store = NodeStore(MESH.id)
         for kind, items in map(unpack, payloads):
             assert kind in (PayloadKind.FULL_STATE, PayloadKind.DOCUMENTS)

@@ -7,11 +7,9 @@ from random import Random
 import pytest
 
 from smeg.documents.annexes import Annex
-from smeg.gossip_versions import Since
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.addressing.host_numbers import HostNumbers
 from smeg.model.membership.annex_table import AnnexTable, annexes_with_label, authors
-from smeg.replacing import replace
 from tests.actors.device_bench import members
 
 
@@ -23,8 +21,7 @@ def test_numbers_and_labels_follow_the_changes(seed: int) -> None:
         node, number = random.choice(everybody.ranks.keys), random.randrange(6)
         if random.random() < 0.3:
             member = everybody[node]
-            older = replace(member, record=replace(member.record, protocol=Since.IPV4))
-            present = present.change({node: random.choice((None, older, *[member] * 8))})
+            present = present.change({node: random.choice((None, *[member] * 9))})
         else:
             held = seniority.body({seniority.number_claim(number): random.randrange(1, 9)})
             label, body = random.choice(((ipv4.LABEL, ipv4.encode_number(number)), (seniority.LABEL, held)))

@@ -57,7 +57,7 @@ WORDS = st.one_of(st.none(), st.tuples(st.sampled_from(["", "", "udp"]), st.samp
 
 @QUICK
 @given(st.lists(st.dictionaries(st.integers(0, 4), WORDS, min_size=1), max_size=8))
-def test_a_member_that_steps_back_is_a_client_unless_an_old_node_or_nobody_else_is_there(
+def test_a_member_that_steps_back_is_a_client_unless_no_peer_would_be_left(
     steps: list[dict[int, object]],
 ) -> None:
     members, now = Members(), dict[int, Member]()
@@ -73,7 +73,7 @@ def test_a_member_that_steps_back_is_a_client_unless_an_old_node_or_nobody_else_
         members = members.change(changed)
         able = [member for member in now.values() if member.certified.role is Role.PEER]
         clients = {member.key for member in able if member.record.client}
-        if len(clients) == len(able) or any(member.record.protocol == 1 for member in now.values()):
+        if len(clients) == len(able):
             clients = set()
         peers = {member.key for member in able} - clients
         assert {key for key, member in members.items() if member.role is Role.PEER} == peers

@@ -8,7 +8,6 @@ import pytest
 
 from smeg.documents.limits import Limit
 from smeg.documents.profile import NodeProfile
-from smeg.gossip_versions import VERSION
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices import device_list
 from smeg.model.devices.details import DeviceDetails
@@ -34,7 +33,6 @@ def machine(number, random, earlier, is_guest):
         name=random.choice(LABELS),
         profile=NodeProfile(random.choice([*LABELS, "", "", "", ""])),
         earlier_holders=tuple(random.sample(earlier, random.randint(0, len(earlier)))),
-        protocol=random.choice([6, VERSION]) if is_guest else VERSION,
     )
     certified = replace(base.certified, grant=replace(grant(prefixes=("::ffff:0:0/96",)), ephemeral=is_ephemeral))
     limit = Limit(ends=WALL + 60 if is_guest and not is_ephemeral else None)

@@ -57,7 +57,7 @@ class HostNumbers:
             self._remove_number(node)
             if node in published:
                 self._add_number(node, published[node])
-        # The tie-break rule depends on the releases of all members, so all old and new conflicts are resolved again.
+        # A change to one claimant can change the winner, so all old and new conflicts are resolved again.
         affected = changed | contested_before | self._contested
         to_resolve = {node: self._published[node] for node in affected if node in self._published}
         winners = ipv4.resolve_numbers(to_resolve, members, annexes)

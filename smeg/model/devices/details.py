@@ -1,6 +1,6 @@
 """Serialises the details of a device created by `device add`: everything beyond its name, key and expiry.
 
-The device's peer publishes one annex per device, so that its device list keeps the format of release 1.2. A device from
+The device's peer publishes one annex per device, beside its device list, whose format is fixed. A device from
 `export --static` has none. *File* means the WireGuard config file, and *spare* the backup peer, which has its own file.
 """
 
@@ -48,8 +48,8 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     disabled: bool = False
     """A disabled device keeps its name and its addresses, but no peer has a tunnel for it."""
     withheld_spare: bytes = b""
-    """Holds `spare_wireguard` while the device is disabled and that field is empty. The empty field makes a backup peer
-    drop the device even under release 1.3, which does not know `disabled`."""
+    """Holds `spare_wireguard` while the device is disabled and that field is empty. That is the stored form, from which
+    1.9.0 restores the key when it enables the device."""
     typed_name: str = ""
     """The name as the user wrote it, if that differs from its DNS label."""
     remote: bool = False

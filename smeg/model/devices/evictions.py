@@ -1,9 +1,10 @@
-"""Writes and reads the evictions of devices (plain WireGuard clients). Each has two forms, and either suffices.
+"""Encodes the evictions of devices (plain WireGuard clients). There are two forms, and either suffices.
 
 - A mesh-wide setting has the device's WireGuard key in its name. It stays in force after its admin has left.
 - An annex, a signed document that the admin's node gossips under `LABEL`, lists the keys. It has the admin's
-  certificate and signature, and ends with the node's membership. Release 1.3 and older know only this form. It does
-  not show when it was signed, so it ends with the admin's removal, too. The removal copies it into settings.
+  certificate and signature, and ends with the node's membership. It does not show when it was signed, so it ends with
+  the admin's removal, too. The removal copies it into settings. Only 1.9.0 and earlier write this form, and evictions
+  from before 1.4.0 have no other.
 
 Every member drops an evicted device, even if the device's own peer does not.
 """
@@ -55,7 +56,7 @@ def setting_value(name: str, reason: str) -> bytes:
 
 
 def name_and_reason(value: bytes) -> tuple[str, str]:
-    """The inverse of `setting_value`. Both are empty in a value from release 1.4."""
+    """The inverse of `setting_value`. Both are empty in a value that 1.4.0 has signed."""
     match = _SETTING_VALUE.fullmatch(value.decode(errors="replace"))
     if match is None:
         return "", ""
@@ -71,7 +72,7 @@ def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[b
 
 
 def signed_body(mesh: str, admin: AdminCertificate, signing_key: Secret, devices: Iterable[bytes]) -> bytes:
-    """Build and sign the annex body that evicts the devices with these WireGuard keys, at most `MAX_EVICTED`."""
+    """The annex body with which 1.9.0 evicts the devices with these keys. Only tests of the reader sign one."""
     keys = sorted(devices)
     fields = {"admin": base64(admin.document.raw), "devices": [base64(key) for key in keys]}
     signature = sign(signing_key, _bytes_to_sign(mesh, keys))

@@ -50,7 +50,7 @@ class FileInputs(Struct, frozen=True, omit_defaults=True):
     spare_address: _Text = ""
     """The backup peer's address in the mesh, which changes with its key."""
     options: FileOptions | None = None
-    """None for a file of release 1.3, which routes a shared subnet only through its mapped subnet."""
+    """None for a file that 1.3.0 has generated, which routes a shared subnet only through its mapped subnet."""
     endpoint_addresses: tuple[_Text, ...] = ()
     """The addresses of both endpoints when the files were generated. Networks that contain them were left out."""
 

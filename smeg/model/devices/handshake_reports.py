@@ -4,7 +4,7 @@ The reports also decide failover. A device may have a primary and a backup peer.
 `epoch` serves it, and the primary if both are equal. When the device connects to the one that does not serve it, that
 peer takes over by raising its epoch above the other's. No clocks are compared, and the other peer need not be alive.
 
-Members up to 1.7.0 read only the annex `LABEL`, so it has the devices that are in the peer's device list (`listed`).
+As in 1.9.0, the annex `LABEL` has the devices that are in the peer's device list (`listed`).
 The others are spread over `_SHARDS`.
 """
 

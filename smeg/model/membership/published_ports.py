@@ -23,7 +23,7 @@ def body(ports: Iterable[int] | None) -> bytes:
 
 
 def published_ports(annexes: Annexes, member: NodeKey) -> list[int] | None:
-    """None for a member with a kernel interface, or with an older version."""
+    """None for a member with a kernel interface, or with a record that does not say."""
     annex = annexes.get(member, {}).get(LABEL)
     return None if annex is None else _read(annex.body)
 

@@ -2,8 +2,8 @@
 
 The list is the annex `LABEL`, by which `status` on other nodes explains a missing route. IPv4 subnets are IPv4-mapped,
 and `::/0` is the exit node. An exit node that is listed but still advertised is degraded, and only a last resort.
-An impaired subnet is a last resort, too. It is listed under `last_resort`, which members with 1.8.0 ignore: they
-would report any of the `networks` as withdrawn.
+An impaired subnet is a last resort, too. It is listed under `last_resort`, because members report any of the
+`networks` as withdrawn.
 """
 
 from __future__ import annotations

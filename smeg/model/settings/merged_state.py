@@ -1,12 +1,12 @@
 """Merges the versions of a mesh-wide setting: a multi-value register (CRDT) with a last-writer-wins tie-break.
 
-1. Only *changes* by admins compete. Release 1.2 simply takes the highest number, so a daemon re-signs the winner
-   under a higher number. Such a *copy* stands for its original change. It is *void* if the removal of an admin has
-   undone that change.
+1. Only *changes* by admins compete. A daemon re-signs the winner under a higher number, to end a trial or to record a
+   verdict. Such a *copy* stands for its original change. It is *void* if the removal of an admin has undone that
+   change.
 2. A *trial* (a commit-confirmed change) is valid `until` a deadline. Then it is ignored, as if it was never signed.
 3. A change supersedes all changes in its version vector. The remaining ones are concurrent; usually there is one.
-4. Among concurrent changes the latest timestamp wins, but a timestamp in the future loses. If all of them are from
-   release 1.2, the highest number wins, as it does in that release.
+4. Among concurrent changes the latest timestamp wins, but a timestamp in the future loses. If all of them were
+   signed by 1.2.0, without version vectors, the highest number wins, as it did when they were signed.
 
 The result depends only on the documents and a `SettingsClock`. Clocks differ, so an admin's daemon signs a *verdict* on
 whether a change was dated in the future or a trial has ended (`smeg.local.admin.setting_copies`). It overrides clocks.
@@ -112,7 +112,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
             if earlier is None or earlier.change.at < change.at:
                 found[change.id] = ChangeVersion(change, version.setting)
             elif change.is_legacy:
-                # The vector of a release 1.2 change is an estimate. Join it with the estimate in the copy.
+                # Its vector is an estimate. Join it with the estimate in the copy.
                 seen = join_vector([*earlier.change.seen.items(), *change.seen.items()])
                 found[change.id] = replace(earlier, change=replace(earlier.change, seen=seen))
         return found
@@ -136,7 +136,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
         candidates = [each for each in self.changes.values() if not self._is_ended_trial(each)]
         seen = join_vector(item for each in candidates for item in each.change.seen.items())
         concurrent = [each for each in candidates if not has_seen(seen, each.change.id)]
-        if all(each.change.is_legacy for each in concurrent):  # Agree with release 1.2 (rule 4).
+        if all(each.change.is_legacy for each in concurrent):  # Rule 4.
             return sorted(concurrent, key=lambda each: (each.change.number, each.change.hash), reverse=True)
         return sorted(concurrent, key=self._rank, reverse=True)
 
@@ -198,7 +198,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
 
     @property
     def is_legacy_compatible(self) -> bool:
-        """Whether only the winner has the highest number, so that release 1.2 picks the same version."""
+        """Whether only the winner has the highest number. If not, an admin signs a copy of it."""
         highest_versions = [each for each in self.versions if each.number == self.highest_number]
         if self.winner is None:
             return not any(each.setting.value for each in highest_versions)

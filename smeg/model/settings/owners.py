@@ -1,4 +1,4 @@
-"""Encodes the owner of a member or device as tags, which admins sign, and which older releases replicate.
+"""Encodes the owner of a member or device as tags, which admins sign.
 
 | Tag | Meaning |
 |---|---|
@@ -24,7 +24,7 @@ FROM_GROUP = "sso-tag--"
 NEEDS_SIGN_IN = "sso-state--sign-in"
 WHO_IS_WHO = "`smeg-sso status` on the sign-on host shows the address of each id"
 SELF = f"{NAMED}self"
-"""Stands for `user:self` in signed rules. No machine has it, so older members allow nothing by it."""
+"""Stands for `user:self` in signed rules. No machine has it, so as a plain tag it allows nothing."""
 
 
 class Owner(NamedTuple):

@@ -34,7 +34,7 @@ class Summary(Struct, frozen=True):
 
 def end_of_trial(deadline: int) -> int:
     """Clamp a trial's deadline to a time that can be shown as a date; 0 for no trial. An absurd deadline must not
-    invalidate the rules: earlier releases accept it, and all members have to enforce the same rules."""
+    invalidate the rules: such a version may be stored, and all members have to enforce the same rules."""
     return min(max(deadline, 1), _MAX_DEADLINE) if deadline else 0
 
 

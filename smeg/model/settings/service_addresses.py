@@ -1,8 +1,8 @@
 """Defines the *service address*: one name and one IPv4 address that several members (its *providers*) serve.
 
 It is a shared subnet of one address, whose site has the service's name. An ordinary DNS record holds the name and the
-address, so that every release resolves it. This mesh-wide setting holds the rest, as compressed JSON. As in
-`split_dns_options.py`, an entry is keyed by the record's write, so it lapses when an admin of any release changes or
+address, so that it resolves like any other name. This mesh-wide setting holds the rest, as compressed JSON. As in
+`split_dns_options.py`, an entry is keyed by the record's write, so it lapses when an admin changes or
 removes the record. Entries are immutable, so concurrent versions merge by set union.
 """
 

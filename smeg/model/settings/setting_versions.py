@@ -12,11 +12,11 @@ is read as two things:
 | The version | stands for |
 |---|---|
 | was signed on an admin's command | a new change |
-| is a *copy*, which a daemon signs to give the winner the highest number for release 1.2 | the original change |
+| is a *copy*, which a daemon signs to give the winner the highest number | the original change |
 | is a copy of a change that the removal of an admin has undone | nothing: it is *void* |
-| is a copy with an empty value, or with the merged tags of several changes | nothing |
-| is from release 1.2, and rolls back a trial | the change whose value it restores, like a copy |
-| is any other version from release 1.2 | a new change, with an estimated version vector |
+| is a copy with an empty value, or with tags that 1.9.0 or earlier has merged | nothing |
+| has no causal context, and rolls back a trial | the change whose value it restores, like a copy |
+| is any other version without a causal context | a new change, with an estimated version vector |
 
 An example with the admins Ann and Bob, who are partitioned after the first line:
 
@@ -31,7 +31,8 @@ An example with the admins Ann and Bob, who are partitioned after the first line
 Bob 3 supersedes Bob 2, and so also its copy. No change has seen Ann 2, so Ann 2 stays concurrent, and is reported as
 lost. If the copy counted as a change, it would hide that loss and compete with Bob 3.
 
-Release 1.2 writes no `causal_context`, so `_legacy_change` and `_legacy_rollback` estimate what its versions mean.
+Stored versions that 1.2.0 has signed have no `causal_context`, and cannot be rewritten. So `_legacy_change` and
+`_legacy_rollback` estimate what they mean.
 """
 
 from __future__ import annotations
@@ -70,7 +71,7 @@ class Version(Struct, frozen=True):
 def read_versions(settings: Sequence[Setting], removals: Collection[AdminChange]) -> list[Version]:
     """Map the versions of one setting, the highest number first, to their changes. The order is kept."""
     versions: list[Version] = []
-    # If all versions are from release 1.2, keep its ordering: there may be no admin online to sign a copy.
+    # If no version has a causal context, the highest stays in force: there may be no admin online to sign a copy.
     is_mixed = any(each.causal_context is not None for each in settings)
     for setting in reversed(settings):
         causal_context = setting.causal_context
@@ -113,7 +114,7 @@ def _is_void(original: SettingChange, settings: Sequence[Setting], removals: Col
     """Whether the removal of an admin has undone this change, of which only a copy may be left.
 
     A removal lists the hashes of the admin's documents that are `still_valid`, and can undo only its last actions. But
-    release 1.2 omits replaced versions from that list. So if Ann 5 has replaced Ann 3 and is valid, Ann 3 is valid too.
+    one that 1.2.0 has signed omits replaced versions. So if Ann 5 has replaced Ann 3 and is valid, Ann 3 is valid too.
     """
     admin_removals = [each for each in removals if _admin_key(each.admin) == original.admin]
     if not admin_removals or any(original.hash in each.still_valid for each in admin_removals):

@@ -1,8 +1,8 @@
 """Serialises the options of split DNS domains as compressed JSON, and merges them.
 
 The options are a port, a second server and a *site* (the named location of a shared subnet). They have their own
-mesh-wide setting, because an admin on release 1.4 would drop them from the DNS records (`name_merging.py`) with every
-change. An entry is keyed by the domain and by the *write*, the (admin, version) that last set the domain's record. So
+mesh-wide setting, because the stored format of the DNS records (`name_merging.py`) has no place for them.
+An entry is keyed by the domain and by the *write*, the (admin, version) that last set the domain's record. So
 it lapses when any admin sets that record again. Entries are immutable, so concurrent versions merge by set union.
 """
 

@@ -3,7 +3,7 @@
 A *version* is a signed value. It lists the granted tags (`tags` in the JSON) and tombstones for the revoked ones
 (`taken`). An admin's *change* produces a version, and is a *write* of each tag that it grants or revokes. For the tags
 that it leaves alone, the version repeats the ids of the `earlier` writes. A write stays until an admin who has seen it
-overwrites it. Release 1.2 reads only the granted tags, and its versions count as granting each anew.
+overwrites it. A stored version that 1.2.0 has signed lists only the granted tags, and counts as granting each anew.
 
 `admission_id` (`entrance` in the JSON) ties the tags to one membership. It is the hash of the invitation.
 """
@@ -88,7 +88,7 @@ def signed_tags(value: bytes) -> frozenset[str]:
 def merge(concurrent: Sequence[ChangeVersion], admission_id: bytes | None) -> MergedTags | None:
     """Merge the concurrent versions. None if none of them is about this membership."""
     if all(each.change.is_legacy for each in concurrent):
-        # Like release 1.2, use only the winner (the first): there may be no admin online to sign a merge for it.
+        # These were signed when only the winner (the first) counted, and all members must derive the same tags.
         concurrent = concurrent[:1]
 
     versions: list[tuple[SettingChange, MergedTags]] = []
@@ -104,7 +104,7 @@ def merge(concurrent: Sequence[ChangeVersion], admission_id: bytes | None) -> Me
 
     granted = _surviving_writes([(change, each.granted) for change, each in versions])
     revoked = _surviving_writes([(change, each.revoked) for change, each in versions])
-    # Release 1.2 grants all tags anew with every change, so its grants are no sign of a conflict.
+    # A legacy change grants all tags anew, so its grants are no sign of a conflict.
     legacy = {change.id for change, _ in versions if change.is_legacy}
     overruled = frozenset(tag for tag in revoked if granted.get(tag, frozenset()) - legacy)
     still_granted = {tag: ids for tag, ids in granted.items() if tag not in revoked}

@@ -40,7 +40,7 @@ class ManifestEntry(Struct, frozen=True, array_like=True):
 
 class Manifest(Struct, frozen=True, rename="camel"):
     entries: tuple[ManifestEntry, ...] | None = None
-    """None if none were recorded: releases 0.1 to 1.5 write no manifest."""
+    """None if none were recorded: a state from before 1.6.0 has no manifest."""
     rules_version: int = 0
     """The highest version of the access rules (ACL) that this node has ever had."""
     has_rules: bool = False

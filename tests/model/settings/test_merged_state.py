@@ -1,4 +1,4 @@
-"""Versions of release 3 count as they did there, and a causal context that cannot be read does no harm."""
+"""Versions without a causal context count as they did in 1.2.0, and an unreadable context does no harm."""
 
 from __future__ import annotations
 
@@ -32,13 +32,13 @@ def texts(merged: MergedState) -> list[str]:
 
 @QUICK
 @given(st.lists(st.tuples(st.booleans(), st.integers(1, 5), st.integers(0, 9), st.booleans()), min_size=1))
-def test_among_versions_of_release_3_its_own_order_holds(signed: list[tuple[bool, int, int, bool]]) -> None:
+def test_among_legacy_versions_the_highest_wins(signed: list[tuple[bool, int, int, bool]]) -> None:
     made = (version(OLD if by else NEW, number, f"{by}{at}", at, WALL * trial) for by, number, at, trial in signed)
     documents = list({each.node: each for each in made}.values())
     assert merged_state_of("rules", documents).setting == highest_versions(documents)["rules"]
 
 
-def test_release_3_replaces_what_it_has_received_although_its_clock_is_behind() -> None:
+def test_a_legacy_version_replaces_what_its_signer_had_received_although_its_clock_is_behind() -> None:
     documents = [
         version(NEW, 4, "new", 500, causal_context=CausalContext()),
         version(OLD, 5, "old"),
@@ -47,7 +47,7 @@ def test_release_3_replaces_what_it_has_received_although_its_clock_is_behind() 
     assert texts(merged_state_of("rules", documents)) == ["old"]
 
 
-def test_release_3_that_goes_on_from_its_own_version_has_not_seen_a_later_one() -> None:
+def test_a_legacy_version_that_follows_its_signers_own_has_not_seen_a_later_one() -> None:
     documents = [
         version(NEW, 2, "new", 500, causal_context=CausalContext()),
         version(OLD, 3, "old"),
@@ -56,7 +56,7 @@ def test_release_3_that_goes_on_from_its_own_version_has_not_seen_a_later_one() 
     assert texts(merged_state_of("rules", documents)) == ["new", "older"]
 
 
-def test_the_end_of_a_trial_by_release_3_is_no_change() -> None:
+def test_the_end_of_a_trial_by_a_legacy_version_is_no_change() -> None:
     new = version(NEW, 2, "new", 5, causal_context=CausalContext({OLD.admin.hash: 1}))
     merged = merged_state_of("rules", [new, version(OLD, 2, "tried", 10, WALL + 20), version(OLD, 3, "former", 20)])
     assert (texts(merged), merged.is_legacy_compatible) == (["new"], False)
