@@ -8,6 +8,6 @@ For example, a subnet router loses the link to its subnet:
    `doctor`, the metrics and the web UI all show that result.
 
 To add a code, declare it in the file for its subject, and run `python -m tests.generated_pages`, which writes
-`docs/reference/problems.md`. The errors of commands are not in the catalogue, unless `status` can show them, too. If an
-old code is to be reported in more situations than before, update its version in `first_checked.py`.
+`docs/reference/problems.md`. The errors of commands are not in the catalogue, unless `status` can show them, too.
+List a new problem in `first_checked.py`, and also one that is to be reported in more situations than before.
 """
