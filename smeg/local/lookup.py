@@ -226,8 +226,8 @@ def tags_for_new_machine(context: MeshContext, arguments: Mapping[str, Any]) -> 
 
 
 def _has_own_use_for_guest_tag(context: MeshContext) -> bool:
-    """Whether the access rules use `tag:guest`, but not `non-guests`. Under such rules, which may be from before 1.9.0,
-    the tag would only give a machine more access."""
+    """Whether the access rules use `tag:guest`, but not `non-guests`. Under such rules, the tag would only give a
+    machine more access."""
     names = set(rules_of(context.facts.settings.rules.setting).used_names)
     return f"tag:{GUEST}" in names and NON_GUESTS not in names
 

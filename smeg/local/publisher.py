@@ -5,8 +5,7 @@ member, so rapid changes are batched.
 
 A *conflict* is a newer document of this node that this daemon has not written. A second daemon may then be running with
 a copy of the state folder, and the two would supersede each other's documents for ever. So this node backs off
-exponentially and reports a problem, until one daemon steps down (`identity/duplicate_identity.py`), which release 1.3
-and older never do.
+exponentially and reports a problem, until one daemon steps down (`identity/duplicate_identity.py`).
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 A setting is a multi-value register with version vectors (`smeg/model/settings/merged_state.py`). A *trial* is a
 commit-confirmed change, which lapses unless it is confirmed. A replica has two slots for each admin: one for an odd
 version number and one for an even one. A number is skipped if the version in its slot is still needed.
-Copies exist because release 1.2 ignores version vectors, and takes the version with the highest number.
+A copy ends trials, and records verdicts on the admins' clocks (`admin/setting_copies.py`).
 """
 
 from __future__ import annotations
@@ -98,11 +98,6 @@ class SettingSigner:
         causal_context = replace(_causal_context(state, vector_of(state.versions)), is_copy=True, original=original)
         value = winner.setting.value if winner is not None else b""
         return self._sign(state.name, self._next_number(state, copy_of=original), value, causal_context)
-
-    def sign_merge(self, state: MergedState, value: bytes) -> SignedVersion:
-        """Sign the merged value of the concurrent versions. Only release 1.2 reads it."""
-        causal_context = CausalContext(vector_of(state.versions), is_copy=True)
-        return self._sign(state.name, self._next_number(state), value, causal_context)
 
     def _sign(
         self, name: str, number: int, value: bytes, causal_context: CausalContext, at: int | None = None

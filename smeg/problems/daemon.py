@@ -27,7 +27,7 @@ STATE_FILE_DAMAGED = ProblemKind(
     "A file of the state folder is damaged or missing.",
     "delete it",
     database="smeg-node replaces the database, and gets its contents from other members",
-    devices="delete it; if this node was rolled back to 1.7.0, add the missing devices again",
+    devices="delete it, and add any missing devices again",
     proxy="run `smeg-cli up --proxy URL` again, with the password",
     name="set the name again with `smeg-cli rename NAME`",
     exit="run `smeg-cli exit use` or `smeg-cli exit off`, and on an exit node `smeg-cli exit offer`; until then the "

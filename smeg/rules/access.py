@@ -158,7 +158,7 @@ class Access:
         return result
 
     def _resolve(self, name: str) -> None:
-        """Cache the bitmap of a name. Iterative, because release 1.2 has signed groups nested hundreds deep."""
+        """Cache the bitmap of a name. Iterative, because signed rules may have groups nested hundreds deep."""
         # Depth first. A group is visited twice: to push its names, and then, as `is_expanded`, to join their bitmaps.
         pending = [(name, False)]
         while pending:

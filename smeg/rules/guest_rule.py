@@ -75,9 +75,9 @@ def _destination(text: str) -> str:
     return canonical_name(text[1:-1] if is_bracketed else text)
 
 
-def first_rules(bridged: Iterable[str], members: str = NON_GUESTS) -> str:
-    """Rules under which `members`, and the `bridged` prefixes of other meshes, reach as much as without any rules."""
-    return rules_from((members, *bridged))
+def first_rules(bridged: Iterable[str]) -> str:
+    """Rules under which all but guests, and the `bridged` prefixes of other meshes, reach as much as without rules."""
+    return rules_from((NON_GUESTS, *bridged))
 
 
 def draft_guest_rule(text: str, names: Sequence[str], tags: Iterable[str], reach: Sequence[Reach]) -> GuestDraft:

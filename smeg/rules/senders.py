@@ -1,9 +1,8 @@
 """Computes the egress filter of a peer with devices: the IPv4 destinations that each device, and the peer, may reach.
 
-A peer masquerades the IPv4 packets of devices from `export --static`, and of all devices towards members of release
-1.2. So other members accept the peer's address wherever the peer or one of these devices is allowed. Only the peer can
-tell these packets apart, so it filters them, and its own, before the NAT. Sets of entities (members, devices,
-subnets) are bitmaps, as in `access.py`.
+A peer masquerades the IPv4 packets of devices from `export --static`. So other members accept the peer's address
+wherever the peer or one of these devices is allowed. Only the peer can tell these packets apart, so it filters them,
+and its own, before the NAT. Sets of entities (members, devices, subnets) are bitmaps, as in `access.py`.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ is `Kind.OUTSIDE` if rules name it but no member shares it, and a *part* if it l
 `check` binds names to ids once, on the signing node, so a member gains nothing by taking another's name later. `pack`
 encodes the value of the signed setting, and `rules_of` decodes it on every member.
 
-An older version ignores each rule that it does not understand. That fails closed, because rules only allow.
+A member ignores each rule that it does not understand. That fails closed, because rules only allow.
 """
 
 from __future__ import annotations
@@ -117,7 +117,7 @@ def pack(signed: SignedRules, longest: int = MAX_VALUE_BYTES) -> bytes:
     """The value of the setting. Raises `LocalError` (`rules-too-long`)."""
     if signed.text is None:
         return b""
-    # Among the names, 1.6.0 would take the users for members that have left.
+    # The signed format has the users apart from the other names.
     users = {name: ids for name, ids in signed.names.items() if name.startswith("user:")}
     names = {name: ids for name, ids in signed.names.items() if name not in users}
     content: dict[str, object] = {"text": signed.text, "names": names, "until": signed.until}
@@ -250,7 +250,7 @@ def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]
 
 def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
     """Mistakes: source networks that contain members' addresses. Such a rule does not allow these members, although
-    its author may expect that, and although versions before 1.6.0 would allow them."""
+    its author may expect that."""
     members = NetworkIndex((entity.real_prefix, entity) for entity in access.entities if entity.kind is Kind.MEMBER)
 
     def is_source_around_members(entity: Entity) -> bool:

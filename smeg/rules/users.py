@@ -1,7 +1,7 @@
 """Translates between `user:ada`, which admins write, and the owner's tag, which they sign.
 
-Release 1.6 would drop a rule with `user:`. Signing also binds the name to the owner's id, so nobody gains access by
-taking that name later. The signed `names` keep the binding, by which the text is translated back.
+Signing binds the name to the owner's id, so nobody gains access by taking that name later. The signed `names` keep the
+binding, by which the text is translated back.
 """
 
 from __future__ import annotations

@@ -89,9 +89,7 @@ class DevicePool:
     def problems(self) -> Iterator[Problem]:
         """What needs an admin. A peer's obstacle counts only if all usual peers have one; else it is a warning."""
         for name in self._unusable:
-            message = (
-                f"{name!r} in the policy's `peers` is not exactly one permanent, reachable peer with 1.7.0 or later"
-            )
+            message = f"{name!r} in the policy's `peers` is not exactly one permanent, reachable peer"
             yield Problem("bad-peer", message, "correct the name, or give the id from `smeg-cli members --wide`")
         if len(self._obstacles) == len(self._usual):
             yield from self._obstacles.values()

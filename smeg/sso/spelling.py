@@ -12,7 +12,7 @@ ADDRESS = re.compile(r"(?<!\w)[a-z0-9.!#$%&'+/=?^_`{|}~-]{1,64}@[a-z0-9-]{1,63}(
 
 
 class Misspelling(NamedTuple):
-    """An entry that is probably mistyped. Version 1.7.0 accepted these, so they do not invalidate the policy."""
+    """An entry that is probably mistyped. Policies in use may have these, so they do not invalidate the policy."""
 
     line: int
     key: str

@@ -6,7 +6,6 @@ import pytest
 
 from smeg.documents.addresses import overlay_prefix
 from smeg.errors import LocalError
-from smeg.gossip_versions import Since
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from tests.access.company import Company
 from tests.local.added_devices import KEY
@@ -137,11 +136,11 @@ def test_a_bridge_carries_nothing_while_its_access_has_expired():
     assert world.run(90, lambda: is_routed() and admin.view.chosen_routes)
 
 
-def test_peers_and_clients_block_the_expired_device_of_an_older_peer():
+def test_peers_and_clients_block_the_expired_device_of_an_unsupported_peer():
     world = Company(3)
     admin, old, client = world.hosts
     old.kill()
-    old.start(protocol=Since.LIMITS - 1)
+    old.start(protocol=11)
     world.run(1)
     world.hire(old)
     world.hire(client, "--role", "client")

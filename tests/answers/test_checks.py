@@ -173,7 +173,6 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
         ({"tests": arrivals(tcp=True, udp=False, ping=True)}, "", "firewall", State.WRONG),
         ({"tests": arrivals(tcp=False, udp=False, ping=True)}, "role: client", "firewall", State.GOOD),
         ({"tests": arrivals(tcp=True, udp=True, ping=False)}, "", "firewall", State.WARNING),
-        ({"tests": arrivals(tcp=True, udp=True)}, "", "firewall", State.UNKNOWN),
         ({"firewalls": (UFW,)}, "", "firewall", State.UNKNOWN),
         ({"firewalls": (UFW,)}, "role: client", "firewall", State.GOOD),
         ({"firewalls": (replace(UFW, ports={}),)}, "", "firewall", State.GOOD),
@@ -225,13 +224,12 @@ def test_a_closed_port_is_named_with_the_command_that_opens_it() -> None:
 
 
 def test_a_member_is_not_said_to_have_reached_what_it_did_not_probe() -> None:
-    current = {"member": "athens", "tcp": True, "udp": True, "ping": True}
-    older = {"member": "berlin", "tcp": True, "udp": True}
-    found = firewall({"tests": (MeshPortTest("smeg-home", 51820, (current, older)),)})
+    with_ping = {"member": "athens", "tcp": True, "udp": True, "ping": True}
+    without_ping = {"member": "berlin", "tcp": True, "udp": True}
+    found = firewall({"tests": (MeshPortTest("smeg-home", 51820, (with_ping, without_ping)),)})
     assert [each.message for each in found] == [
         "athens and berlin reached TCP port 51800 and UDP port 51820 of this host",
         "athens reached smeg-home (pings) of this host",
-        "berlin cannot test yet whether pings through smeg-home get here",
     ]
 
 
@@ -301,7 +299,6 @@ def test_a_machine_behind_nat_needs_open_ports_if_others_have_to_connect_to_it()
     ("test", "why"),
     [
         (None, "no other member could test"),
-        (MeshPortTest("smeg-home", 51820, too_old=("athens",)), "athens cannot test this host's ports until"),
         (MeshPortTest("smeg-home", 51820, unanswered=("athens", "rome")), "athens and rome did not report"),
     ],
 )
@@ -371,12 +368,15 @@ def test_the_doctor_tells_by_its_exit_status_whether_something_is_wrong(daemon: 
     need_address("::1")
     file = tmp_path / "node.yaml"
     file.write_text("role: client\nbackend: dry-run\n")
-    status = {"version": __version__, "problems": [], "meshes": [], "gossip": {"port": 1}}
+    status = {"version": __version__, "problems": [], "notes": [], "meshes": [], "gossip": {"port": 1}}
     daemon.answers["status"] = status
     result = typed(daemon, "doctor", "--config", str(file), "--json")
     answer = orjson.loads(result.stdout)
     assert (result.exit_code, answer["healthy"]) == (0, True), answer
-    daemon.answers["status"] = {**status, "problems": [{"message": "no \x1b device", "hint": "look"}]}
+    daemon.answers["status"] = {
+        **status,
+        "problems": [{"code": "device-failed", "message": "no \x1b device", "hint": "look"}],
+    }
     result = typed(daemon, "doctor", "--config", str(file))
     assert result.exit_code == 3
     assert "no \\x1b device" in result.stdout
@@ -395,8 +395,10 @@ def test_the_doctor_needs_no_daemon_and_names_mistakes_of_the_configuration(tmp_
 
 
 def test_the_names_of_members_endpoints_are_looked_up(daemon: CannedDaemon) -> None:
-    daemon.answers["status"] = {"version": __version__, "problems": [], "meshes": [{"id": "a"}]}
-    daemon.answers["members"] = {"members": [{"endpoints": ["localhost:1", "192.0.2.1:5", "[2001:db8::1]:7"]}]}
+    mesh = {"id": "a", "name": "home", "interface": "smeg-home", "port": 1, "backend": "dry-run", "role": "client"}
+    status = {"version": __version__, "problems": [], "notes": [], "meshes": [mesh], "gossip": {"port": 1}}
+    member = {"self": False, "role": "client", "endpoints": ["localhost:1", "192.0.2.1:5", "[2001:db8::1]:7"]}
+    daemon.answers = {"status": status, "members": {"members": [member], "statics": []}}
     answer = orjson.loads(typed(daemon, "doctor", "--json").stdout)
     (dns,) = [row for row in answer["checks"] if row["check"] == "dns"]
     assert dns["message"].endswith("localhost")

@@ -121,21 +121,6 @@ def test_no_name_can_add_a_node_or_an_edge_to_dot(names: list[str]) -> None:
     )
 
 
-scalars: st.SearchStrategy[Any] = st.none() | st.booleans() | st.integers() | st.text(max_size=5)
-strange = scalars | st.lists(scalars, max_size=2) | st.dictionaries(st.text(max_size=3), scalars, max_size=2)
-rows = st.dictionaries(st.sampled_from(["node", "name", "role", "state", "via", "services", "self", "alias"]), strange)
-ways = st.dictionaries(st.sampled_from(["node", "path", "bridges", "prefix", "mesh"]), strange)
-
-
-@settings(deadline=None)
-@given(st.lists(rows, max_size=3), st.lists(ways, max_size=3), st.sampled_from(["chosen", "standby"]))
-def test_no_answer_is_too_strange_to_be_drawn(members: list[Any], routes: list[Any], state: str) -> None:
-    graph = graph_of(MESHES, {"aaaa": members}, [{**route, "state": state} for route in routes])
-    assert all(edge.start in graph.nodes and edge.end in graph.nodes for edge in graph.edges.values())
-    assert to_dot(graph).endswith("}\n")
-    assert to_mermaid(graph)
-
-
 needs_graphviz = pytest.mark.skipif(shutil.which("dot") is None, reason="Graphviz is not installed")
 
 
@@ -156,7 +141,7 @@ def daemon(tmp_path: Path) -> Iterator[CannedDaemon]:
     with canned_daemon(tmp_path / "run" / "control.sock") as daemon:
         daemon.answers = {
             "list-meshes": {"meshes": MESHES[:1]},
-            "members": {"mesh": MESHES[0], "members": [member("one", name=EVIL)]},
+            "members": {"mesh": MESHES[0], "members": [member("one", name=EVIL)], "statics": []},
             "routes": {"routes": [way("::/0", ["paris"], ["the-bridge"])]},
         }
         yield daemon

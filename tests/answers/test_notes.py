@@ -13,7 +13,7 @@ from smeg.model.membership.members import Members
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.replacing import replace
-from tests.helpers.builders import MadeMesh, NodeStore, grant, older, secret
+from tests.helpers.builders import MadeMesh, NodeStore, grant, secret
 
 PLAIN = RoutePolicy()
 
@@ -79,7 +79,6 @@ def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:
         return " ".join(note.message for note in found if note.code == "relays-can-read")
 
     assert messages(store.members) == ""
-    assert messages(older(store.members, [phone.key])) == "relays in home can read what is sent to and from phone"
     peer = store.members[founder.key]
     unable = store.members.change({peer.key: replace(peer, record=replace(peer.record, relays=False))})
     assert messages(unable) == "relays in home can read the packets of clients, because of peer"

@@ -8,7 +8,6 @@ import pytest
 
 from smeg.answers.metrics.families import ProcessUsage
 from smeg.answers.routes.shares import share_list
-from smeg.gossip_versions import Since
 from smeg.steps.dependents import last_provider_warnings
 from smeg.steps.port_probe import probe_port
 from tests.alerts.simulated_senders import MESH
@@ -130,14 +129,6 @@ def test_why_refuses_a_port_that_the_service_does_not_have(home):
     result = probe_port(None, {"destination": home.address, "port": "9090"}, verdict)
     assert result["tried"] == []
     assert "name add --replace" in result["hint"]
-
-
-def test_a_provider_with_an_older_version_is_named_as_such(home, monkeypatch):
-    vps, web1, _ = home.hosts
-    web1.stop_program()
-    home.run(5)
-    monkeypatch.setattr(Since, "SERVICE_ADDRESSES", Since.SERVICE_ADDRESSES + 100)
-    assert "web1 does not serve wiki in home: it runs an older version" in notes(vps)["provider-unavailable"]
 
 
 def test_a_provider_whose_daemon_is_down_is_shown_so_but_stays_in_use(home):

@@ -37,16 +37,16 @@ def notes(view: MeshView) -> list[str]:
     ("record", "version", "is_older"),
     [
         (OwnRecord("other"), __version__, False),
-        (OwnRecord("other", version="1.100.0rc1"), "1.100.0rc1", False),
-        (OwnRecord("other", version="1.2.10"), "1.2.10", True),
-        (OwnRecord("other", version="", protocol=6), "1.2.0", True),
-        (OwnRecord("other", version="", protocol=1), "0.1.0", True),
-        (OwnRecord("other", version="", protocol=3), None, True),
+        (OwnRecord("other", version="10.0.0rc1"), "10.0.0rc1", False),
+        (OwnRecord("other", version="1.9.10"), "1.9.10", True),
+        (OwnRecord("other", version="", protocol=6), "1.2.0", False),
+        (OwnRecord("other", version="", protocol=1), "0.1.0", False),
+        (OwnRecord("other", version="", protocol=3), None, False),
         (OwnRecord("other", version="{{ 1 }}"), None, False),
         (OwnRecord("other", version="", extra={"version": [1]}), None, False),
     ],
 )
-def test_members_has_the_version_and_status_notes_an_older_one(
+def test_members_has_the_version_and_status_notes_an_older_one_that_is_supported(
     record: OwnRecord, version: str | None, is_older: bool
 ) -> None:
     view = view_with(record)
@@ -55,7 +55,7 @@ def test_members_has_the_version_and_status_notes_an_older_one(
 
 
 def test_a_dead_member_has_a_date_and_needs_no_upgrade() -> None:
-    view = view_with(OwnRecord("other", version="1.0.0"))
+    view = view_with(OwnRecord("other", version="1.9.0"))
     view.update(m.DeadSinceChanged(MESH.id, {OTHER.key: WALL - 60}), OWN.key)
     assert column(view, "dead_since") == {"own": None, "other": None}
     view.update(m.LivenessChanged(MESH.id, None, frozenset({OTHER.key})), OWN.key)

@@ -13,8 +13,6 @@ from actors.runtimes.address import ActorKind
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.signed_settings import Setting, complete_versions, highest_versions
 from smeg.host.dry_run import DryRunRulesTable
-from smeg.model.settings import tags
-from smeg.model.settings.tag_merging import read_tags
 from smeg.replacing import replace
 from smeg.rules.services import read_service
 from smeg.rules.signed_rules import rules_of
@@ -67,8 +65,7 @@ class Member(Host):
         ports = [port for port in PORTS if self.table.allows(IPv6Network(other.address), *read_service(f"{port}/tcp"))]
         return EVERYTHING if len(ports) == len(PORTS) else ports[0]
 
-    def port_for_release_3(self) -> int:
-        """The port in the highest version that it has."""
+    def port_in_highest_version(self) -> int:
         return port_in(
             rules_of(highest_versions(self.dashboard.find(MESH).facts.settings.documents.values()).get("rules")).text
         )
@@ -76,11 +73,6 @@ class Member(Host):
     def tags_of(self, member: Host) -> set[str]:
         rows = self.dashboard.members(MESH)["members"]
         return set(next(row for row in rows if row["name"] == member.name).get("tags", ()))
-
-    def tags_for_release_3(self, member: Host) -> set[str]:
-        entrance = self.dashboard.find(MESH).table[member.key].certified.joined_with
-        highest = self.versions(tags.member_setting_name(member.key))[:1]
-        return {tag for each in highest for tag in read_tags(each.value, entrance) or ()}
 
     def versions(self, name: str) -> list[Setting]:
         return complete_versions(self.dashboard.find(MESH).facts.settings.documents.values()).get(name, [])

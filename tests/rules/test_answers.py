@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Network
 from typing import Any
 
 import pytest
@@ -17,7 +16,7 @@ from smeg.model.addressing.ipv4 import derived_network
 from smeg.model.routes.shares import range_of
 from smeg.replacing import replace
 from tests.answers.route_views import views
-from tests.helpers.builders import WALL, older, secret
+from tests.helpers.builders import WALL, secret
 from tests.local.worlds import UntracedWorld
 from tests.rules.offices import offices
 
@@ -52,13 +51,16 @@ def test_status_names_the_sources_whose_addresses_prove_nothing(world: World) ->
     assert "from mesh:work: any bridge" in bridged
 
 
-def test_status_names_members_on_an_older_version(world: World) -> None:
+def test_status_names_the_clients_of_a_relay_without_net_raw(world: World) -> None:
     view = world.hosts[0].dashboard.find("demo")
-    members = replace(view.members, members=older(view.table, [world.hosts[1].key]))
+    relay, client = (view.table[host.key] for host in world.hosts)
+    changed = {
+        relay.key: replace(relay, record=replace(relay.record, relays=False)),
+        client.key: replace(client, acts_as_client=True),
+    }
+    members = replace(view.members, members=view.table.change(changed))
     found = RulesReport(replace(view, members=members), {}, world.hosts[0].runtime.wall()).show()
-    reason = "a relay decrypts such packets, because a member runs an older version or the relay lacks NET_RAW"
-    assert found["unproven"][-1].endswith(f"from host2: {reason}")
-    assert [row["name"] for row in found["members"] if row["state"] == "cannot"] == ["host2"]
+    assert found["unproven"][-1].endswith("from host2: a relay decrypts such packets, because it lacks NET_RAW")
 
 
 @pytest.mark.parametrize(
@@ -118,15 +120,3 @@ def test_why_answers_for_a_machine_in_a_network_that_is_shared_both_ways() -> No
         (share,) = meshes.daemons[site].routes[mesh].shares
         for source in (f"site:{site}", str(range_of(derived_network(mesh), share)[20])):
             assert found.why(source, "server", "22")["allowed"] is allowed
-
-
-@pytest.mark.parametrize(("version", "named"), [("1.5.0", ["server"]), ("", ["server"]), ("1.6.0", []), ("1.10.0", [])])
-def test_older_members_that_take_a_wide_network_for_the_members_in_it_are_named(version: str, named: list[str]) -> None:
-    meshes = offices(IPv4Network("10.0.0.0/8"), office=True)
-    view = views(meshes, meshes.daemons["server"])[meshes["a"].id]
-    changed = {key: replace(each, record=replace(each.record, version=version)) for key, each in view.table.items()}
-    found = RulesReport(replace(view, members=replace(view.members, members=view.table.change(changed))), {}, WALL)
-    unable = found.check("allow: [{from: site:office, to: server}]")["unable"]
-    assert [row["name"] for row in unable] == named
-    assert all(row["problem"].startswith("takes office for part of a wide network") for row in unable)
-    assert not found.check("allow: [{from: all, to: server}]")["unable"]

@@ -14,10 +14,8 @@ from smeg.answers.access.connection_check import ConnectionCheck
 from smeg.errors import LocalError
 from smeg.rules.differences import Change, differences
 from smeg.rules.entities import Entity, Kind
-from smeg.rules.older_members import wrongly_allowed
 from smeg.rules.services import read_service
 from tests.helpers.variations import long_cases
-from tests.rules.entities import key
 from tests.rules.random_meshes import (
     HOME,
     MESHES,
@@ -97,26 +95,6 @@ def test_a_test_about_a_wide_network_is_not_about_the_sites_that_are_mapped_into
     assert not checked([rule], {**rule, "reach": True}, entities=ENTITIES).mistakes
 
 
-@pytest.mark.parametrize(
-    ("allow", "named"),
-    [
-        ([{"from": "site:office", "to": "web"}], {"web": "ada bo cy phone 192.168.1.0/24 10.5.0.0/16"}),
-        ([{"from": "fd00::/8", "to": "site:lab"}], {"cy": "ada bo web phone"}),
-        ([{"from": "phone", "to": "site:office"}, {"from": "bo", "to": "ada"}], {"bo": "ada"}),
-        ([{"from": "all", "to": "all"}], {}),
-        ([{"from": "site:lab"}, {"from": "10.21.0.0/16"}, {"from": "ada", "to": "site:office"}], {}),
-        ([{"from": "site:office", "to": "web", "ports": 22}, {"from": "all", "to": "web", "ports": "20-30"}], {}),
-    ],
-)
-def test_an_older_member_is_named_only_if_it_allows_more_than_the_rules(allow: object, named: dict[str, str]) -> None:
-    access = checked(allow, entities=ENTITIES).signed.access(ENTITIES)
-    found = wrongly_allowed(access, {key(name) for name in ("ada", "bo", "cy", "web")})
-    assert {node: {each.name for each in wrong} for node, wrong in found.items()} == {
-        key(name): set(wrong.split()) for name, wrong in named.items()
-    }
-    assert not wrongly_allowed(access, {key("ada")})
-
-
 def listed_pairs(changes: Sequence[Change], gains: bool, entities: Sequence[Entity]) -> set[tuple[str, str]]:
     """The names of each source and destination for which the preview lists a gain, or a loss."""
     groups = {"all": [each.name for each in entities if each.kind is not Kind.INTERNET], "team": ["ada"]}
@@ -168,8 +146,3 @@ def test_a_change_that_is_too_large_to_compare_is_listed_rule_by_rule(monkeypatc
         (False, "cy"),
         (True, "bo"),
     ]
-
-
-def test_an_older_member_is_named_if_the_rules_allow_only_some_of_those_ports() -> None:
-    allow = [{"from": "site:office", "to": "web", "ports": [22, 80]}, {"from": "all", "to": "web", "ports": 22}]
-    assert wrongly_allowed(checked(allow, entities=ENTITIES).signed.access(ENTITIES), {key("web")})

@@ -56,7 +56,7 @@ class DaemonFacts(Struct, frozen=True):
     meshes: Mapping[str, str] = field(default_factory=dict)
     """The id of each mesh, by the name of its interface."""
     privileges: DaemonPrivileges | None = None
-    """The daemon's user and capabilities. None for release 1.3 and older."""
+    """The daemon's user and capabilities. None if it has not reported them."""
     wireguard_versions: tuple[str, ...] = ()
     """The versions of its running wireguard-go processes."""
     lan_only_warnings: tuple[tuple[str, str], ...] = ()
@@ -77,8 +77,6 @@ class MeshPortTest(Struct, frozen=True):
     """For each `member`: whether its `tcp`, `udp` and `ping` probes arrived. Skipped probes are missing."""
     unanswered: tuple[str, ...] = ()
     """Members that were asked and have not answered."""
-    too_old: tuple[str, ...] = ()
-    """Members whose release does not have this test."""
 
 
 class Firewall(Struct, frozen=True):

@@ -14,11 +14,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from smeg.answers.doctor.findings import Facts, Finding, Firewall, MeshPortTest, Port, State
+from smeg.answers.doctor.findings import Facts, Finding, Firewall, MeshPortTest, State
 from smeg.answers.shared.wording import with_and
 from smeg.config.configuration import Config
 from smeg.documents.endpoints import is_private
-from smeg.ports import in_words, peer_ports
+from smeg.ports import Port, in_words, peer_ports
 
 OPEN_UPSTREAM = (
     "no firewall on this host drops it, so open the port at the router, or in the cloud's firewall for this host"
@@ -170,11 +170,6 @@ def _test_findings(test: MeshPortTest, facts: Facts, config: Config) -> Iterator
     for members, labels in labels_by_members.items():
         yield Finding("firewall", State.GOOD, f"{members} reached {with_and(labels)} of this host")
 
-    too_old = [result["member"] for result in test.results if "ping" not in result]
-    if too_old:
-        message = f"{with_and(too_old)} cannot test yet whether pings through {test.interface} get here"
-        yield Finding("firewall", State.UNKNOWN, message, "upgrade smegmesh there")
-
 
 def _missed_probe_finding(result: _ProbeResult, interface: str, facts: Facts, config: Config) -> Finding:
     port, label, reached, missed, is_doubtful = result
@@ -275,12 +270,9 @@ def _outgoing_findings(facts: Facts) -> Iterator[Finding]:
 
 
 def _why_untested(facts: Facts) -> str:
-    too_old = sorted({name for test in facts.tests for name in test.too_old})
     unanswered = sorted({name for test in facts.tests for name in test.unanswered})
     if unanswered:
         return f"{with_and(unanswered)} did not report whether packets arrive here"
-    if too_old:
-        return f"{with_and(too_old)} cannot test this host's ports until smegmesh is upgraded there"
     return "no other member could test this host's ports"
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
-from typing import Any
 
 from msgspec import Struct, field
 
@@ -90,13 +89,13 @@ def graph_of(
     routes: Iterable[RouteRow],
     devices: Iterable[DeviceRow] = (),
 ) -> Graph:
-    """`members` is by mesh id, and `routes` covers all meshes. Older daemons may omit any field."""
+    """`members` is by mesh id, and `routes` covers all meshes."""
     graph = Graph()
     mesh_keys: dict[str, str] = {}
     meshes_by_member: dict[str, set[str]] = {}
     for mesh in meshes:
-        mesh_id = str(mesh.get("id", ""))
-        name = str(mesh.get("name", ""))
+        mesh_id = mesh["id"]
+        name = mesh["name"]
         mesh_key = graph.add(Node(f"mesh {mesh_id}", NodeKind.MESH, name))
         mesh_keys.setdefault(name, mesh_key)
         for row in members.get(mesh_id, ()):
@@ -107,36 +106,35 @@ def graph_of(
             graph.mark(key, "bridge")
 
     for device in devices:
-        key = f"device {device.get('address')}"
-        peer = f"node {device.get('peer')}"
-        graph.add(Node(key, NodeKind.DEVICE, device.get("name", ""), device.get("presence", "")))
+        key = f"device {device['address']}"
+        peer = f"node {device['peer']}"
+        graph.add(Node(key, NodeKind.DEVICE, device["name"], device.get("presence", "")))
         if peer in graph.nodes:
             graph.add_edge(key, peer, EdgeKind.RELAYED)
 
     for route in routes:
-        if route.get("state") in ("chosen", "standby") and route.get("node"):
+        if route["state"] in ("chosen", "standby") and route["node"]:
             _add_route(graph, route, mesh_keys)
     return graph
 
 
 def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
-    key = f"node {row.get('node', '')}"
-    kind = NodeKind.CLIENT if row.get("role") == "client" else NodeKind.PEER
-    marks = tuple(mark for mark in ("self", "leader", "exit") if row.get(mark) is True)
-    label = str(row.get("name") or row.get("node", ""))
-    graph.add(Node(key, kind, label, str(row.get("state", "")), marks))
+    key = f"node {row['node']}"
+    kind = NodeKind.CLIENT if row["role"] == "client" else NodeKind.PEER
+    marks = tuple(mark for mark in ("self", "leader", "exit") if row.get(mark))
+    graph.add(Node(key, kind, row["name"], row["state"], marks))
 
-    relays = _dicts(row.get("via"))  # The first entry is the relay in use.
+    relays = row.get("via")  # The first entry is the relay in use.
     if kind is NodeKind.CLIENT and relays:
-        relay = f"node {relays[0].get('node', '')}"
+        relay = f"node {relays[0]['node']}"
         if relay not in graph.nodes:
-            graph.add(Node(relay, NodeKind.PEER, str(relays[0].get("name", ""))))
+            graph.add(Node(relay, NodeKind.PEER, relays[0]["name"]))
         graph.add_edge(key, relay, EdgeKind.RELAYED)
     else:
         graph.add_edge(mesh, key, EdgeKind.MEMBER)
 
-    for service in _dicts(row.get("services")):
-        title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
+    for service in row.get("services", ()):
+        title = f"{service['name']} {service['protocol']}/{service['port']}"
         service_key = graph.add(Node(f"service {title} {key}", NodeKind.SERVICE, title))
         graph.add_edge(key, service_key, EdgeKind.ADVERTISES)
     return key
@@ -145,19 +143,19 @@ def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
 def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> None:
     """Add the hops of one route. Hop i is the bridge from mesh i to mesh i + 1 of the path. If the last hop has no
     mesh to lead to, it is the member that advertises the prefix."""
-    mesh_names = _strings(route.get("path"))
-    hops = _strings(route.get("bridges"))
+    mesh_names = route["path"]
+    hops = route["bridges"]
     if not mesh_names or not hops:
         return
 
-    prefix = str(route.get("prefix", ""))
+    prefix = route["prefix"]
     mesh = _ensure_mesh(graph, mesh_names[0], mesh_keys)
     for index, name in enumerate(hops):
         is_first = index == 0
         is_last = index == len(hops) - 1
         is_bridge = index + 1 < len(mesh_names)
         # Only the first hop is known by its id. The others are told apart by name and mesh.
-        key = f"node {route.get('node')}" if is_first else f"bridge {name} of {mesh}"
+        key = f"node {route['node']}" if is_first else f"bridge {name} of {mesh}"
         is_new = key not in graph.nodes
         state = "alive" if is_new else ""
         marks = ("bridge",) if is_bridge else ()
@@ -184,11 +182,3 @@ def _add_prefix(graph: Graph, prefix: str, advertiser: str) -> None:
 def _ensure_mesh(graph: Graph, name: str, mesh_keys: Mapping[str, str]) -> str:
     """The key of the mesh with this name. A mesh that this node is not in is added to the graph."""
     return mesh_keys.get(name) or graph.add(Node(f"distant {name}", NodeKind.REMOTE_MESH, name))
-
-
-def _dicts(value: Any) -> list[dict[str, Any]]:
-    return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []
-
-
-def _strings(value: Any) -> list[str]:
-    return [str(item) for item in value] if isinstance(value, list) else []

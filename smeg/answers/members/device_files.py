@@ -104,7 +104,7 @@ class DeviceFiles:
         """The networks that a new file with the same options would have, and that this file lacks."""
         wanted = self._always_routed(peer)
         endpoint_hosts = file.endpoint_addresses
-        if file.options is None:  # Files of release 1.3 have no options.
+        if file.options is None:  # Release 1.3 stored no options.
             wanted += self._unmapped_subnets
             member = self._view.table.get(peer)  # The snapshot of the devices can lag behind that of the members.
             endpoint_hosts = tuple(each.host for each in member.record.wireguard) if member is not None else ()

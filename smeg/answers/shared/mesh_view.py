@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from ipaddress import IPv4Network
+from math import inf
 
 from msgspec import Struct, field
 
@@ -51,6 +52,8 @@ class MeshView(Struct):
     """Whether the WireGuard device actor has set up the interface since its start, or has failed to."""
     has_contact: bool = True
     """False from the daemon's start until another member is heard. Until then the others' liveness is unknown."""
+    first_contact_at: float = -inf
+    """When that happened, in monotonic seconds. Minus infinity if this node did not have to wait for it."""
     loaded_at: int | None = None
     """When the other members were read from disk, in Unix time. None if the mesh was created or joined in this run."""
     interface: str = ""
@@ -116,6 +119,8 @@ class MeshView(Struct):
                 # A node that joins is talking to a member.
                 self.has_contact = message.state not in ("starting", "restarting")
             case m.FirstContact():
+                if not self.has_contact:
+                    self.first_contact_at = now
                 self.has_contact = True
                 self.last_contact = message
             case m.PeersDialled():

@@ -1,6 +1,6 @@
 """Reports to admins the access that no single command gives: an admin with an expiry, and a machine with two owners.
 
-Both come from concurrent changes. The first also comes from an older peer that admits a former member.
+Both come from concurrent changes. The first also comes from a stored admission of a former admin with an expiry.
 """
 
 from __future__ import annotations

@@ -194,7 +194,7 @@ def _sign_eviction(context: MeshContext, inventory: Inventory, effects: Eviction
 
 
 def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEviction | None:
-    """An earlier eviction of this node in the format of release 0.1 only, which the new one would overwrite."""
+    """A stored eviction of this node without a permanent copy, as 0.1.0 signed it. A new one would overwrite it."""
     earlier = directory.facts.settings.documents.get(node)
     preserved_invites = {each.invite for each in directory.documents(PermanentEviction) if each.subject == node}
     return earlier if isinstance(earlier, NodeEviction) and earlier.invite not in preserved_invites else None

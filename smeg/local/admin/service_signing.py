@@ -1,8 +1,8 @@
 """Signs the entries of service addresses, together with the providers' permissions to advertise the addresses.
 
 An entry lists the permissions that were granted for it, and only those are revoked when it is dropped. An entry that
-has lapsed, because an older admin has changed its record or a concurrent change has won, is dropped with the next
-change of any DNS record.
+has lapsed, because its record was changed without it or a concurrent change has won, is dropped with the next change
+of any DNS record.
 """
 
 from __future__ import annotations

@@ -14,11 +14,11 @@ from smeg.model.settings.setting_kinds import KINDS, MeshAndSigners
 
 def conflicts(directory: MemberDirectory, merged_states: Mapping[str, MergedState]) -> list[Problem]:
     """At most one problem for each kind of setting."""
-    found = (kind.conflict(merged_states, mesh_and_signers(directory)) for kind in KINDS if kind.conflict is not None)
+    found = (kind.conflict(merged_states, _mesh_and_signers(directory)) for kind in KINDS if kind.conflict is not None)
     return [problem for problem in found if problem is not None]
 
 
-def mesh_and_signers(directory: MemberDirectory) -> MeshAndSigners:
+def _mesh_and_signers(directory: MemberDirectory) -> MeshAndSigners:
     members = {**directory.members, **directory.past_end} if directory.past_end else directory.members
     devices = [device for _, device in directory.facts.devices.values()]
     return MeshAndSigners(directory.mesh_name, members, partial(signers, directory), devices)

@@ -1,11 +1,9 @@
 """Re-signs the winning version of a mesh-wide setting when it does not have the highest version number.
 
-Current releases merge concurrent versions by version vectors, but release 1.2 takes the highest number. So an admin
-signs a *copy* of the winner under a higher number: after an unconfirmed trial (commit-confirmed change), after
-concurrent changes, and after a rollback. The copy also records which concurrent changes were dated in the future
-(`future_verdicts`), so that members with different clocks pick the same winner. A change that has lost is reported in
-`status`. For settings whose concurrent versions are combined, the admin signs the combined value (a *merge*) for
-release 1.2.
+An admin signs a *copy* of the winner under a higher number: after an unconfirmed trial (commit-confirmed change), after
+concurrent changes, and after a rollback. The copy ends the trials that have lost. It also records which concurrent
+changes were dated in the future (`future_verdicts`), so that members with different clocks pick the same winner.
+A change that has lost is reported in `status`.
 """
 
 from __future__ import annotations
@@ -17,13 +15,13 @@ from smeg.core import Message
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.version_vectors import ChangeId
 from smeg.errors import Problem
-from smeg.local.admin.setting_conflicts import conflicts, mesh_and_signers
+from smeg.local.admin.setting_conflicts import conflicts
 from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.setting_signer import SignedVersion
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.rules_value import summary
-from smeg.model.settings.setting_kinds import KINDS, LATEST_WINS_SETTINGS
+from smeg.model.settings.setting_kinds import LATEST_WINS_SETTINGS
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.schedule import Schedule
 
@@ -34,7 +32,7 @@ STAGGER = 3.0
 
 
 class SettingCopies(Behaviour):
-    """Plans the copies and merges whenever the settings, admins or members change, and signs them after a delay."""
+    """Plans the copies whenever the settings, admins or members change, and signs them after a delay."""
 
     def __init__(self, context: MeshContext) -> None:
         self._context = context
@@ -70,7 +68,7 @@ class SettingCopies(Behaviour):
     def _plan_signatures(self, now: float) -> None:
         self._signer.forget_replicated(self._directory.facts.settings.merged_states)
         states = self._states_to_check()
-        self._due_signatures = [*self._due_copies(states), *self._due_merges(states)]
+        self._due_signatures = list(self._due_copies(states))
         if not self._due_signatures:
             self._due_at = None
         elif self._due_at is None:
@@ -105,13 +103,6 @@ class SettingCopies(Behaviour):
                 was_future_dated = verdicts.get(change_id, False)
                 verdicts[change_id] = was_future_dated or (state.name, change_id) in clock.in_future
         return verdicts
-
-    def _due_merges(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
-        for kind in KINDS:
-            if kind.legacy_values is None:
-                continue
-            for state, value in kind.legacy_values(states, mesh_and_signers(self._directory)):
-                yield partial(self._signer.sign_merge, state, value)
 
     def _delay(self, states: Mapping[str, MergedState]) -> float:
         """Seconds to wait before signing. The admin that began a trial rolls it back at once."""

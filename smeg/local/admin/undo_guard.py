@@ -212,8 +212,8 @@ class UndoGuard:
         self.warnings += device_losses(self._before, members)
 
     def _check_unrecorded_devices(self, removed_peers: Container[NodeKey]) -> None:
-        """A peer with 1.8.0 records only that some admin has made a key, and a renewal keeps the time `added`.
-        Such a device may outlast the upgrade of its peer, so the peer's version does not matter."""
+        """A device that 1.8.0 has stored says only that some admin has made its key, and a renewal has kept the time
+        `added`. It outlasts the upgrade of its peer, so the peer's version does not matter."""
         kept_out = {row["id"] for row in self.kept_out}
         earlier: defaultdict[NodeKey, list[DeviceEntry]] = defaultdict(list)
         for entry in self._after.devices.values():

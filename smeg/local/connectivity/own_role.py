@@ -13,7 +13,7 @@ row applies:
 A node counts as diallable until tests fail, unless it has joined from behind NAT (`joined_at`).
 
 Other members accept the published role, with one exception (`smeg/model/membership/members.py`): while the mesh has no
-other peer, or has a node of release 0.1, a client counts as a peer if its certificate allows that.
+other peer, a client counts as a peer if its certificate allows that.
 """
 
 from __future__ import annotations
@@ -199,7 +199,7 @@ class OwnRole(Behaviour):
     def handle_dial_back(self, message: m.Received | m.DialledBack, now: float) -> list[Message]:
         """Handle a member's request for a test, the local result of that test, or a member's result for this node."""
         if isinstance(message, m.DialledBack):
-            return self._responder.report_result(message, self._context.directory.members, self._udp_reach)
+            return self._responder.report_result(message, self._udp_reach)
         with suppress(RemoteError):  # A malformed message is dropped, and counts as no response.
             kind, _ = unpack(message.payload)
             if kind is PayloadKind.DIAL_BACK_REQUEST:

@@ -58,7 +58,7 @@ class PresenceReporter(Behaviour):
         today = self._wall() // DAY
         report = read_presence_report(writer.record.presence_report) if writer.record is not None else None
         if report is None:
-            # Older versions write no report, so assume that the node has been present since it joined.
+            # There is no stored record, or it has no report. Assume that the node has been present since it joined.
             self._present_since = self._admission_day
             report = PresenceReport(max(today, self._admission_day), self._present_since)
         else:

@@ -1,13 +1,10 @@
-"""What the daemon says about guests in the rules, and about members that are too old for `non-guests`."""
+"""What the daemon says about guests in the rules."""
 
 import pytest
 
-from smeg.answers.access.rules import RulesReport
 from smeg.answers.status.notes import general_notes
-from smeg.gossip_versions import Since
 from smeg.messages import KeysWithoutBackup
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.replacing import replace
 from tests.local.worlds import quick_mesh, refusal
 
 pytestmark = pytest.mark.slow
@@ -49,22 +46,3 @@ def test_only_an_admin_is_told_that_a_guest_has_access_without_being_named():
     assert {row["from"] for row in report(admin).preview_removal()["guest_changes"]} == {guest.name}
     apply(world, STAFF_ONLY, trial=60)
     assert {row["services"] for row in report(admin).preview_rollback()["changes"] if row["gained"]} == {"icmp"}
-
-
-def test_a_member_that_is_too_old_for_the_rules_is_named():
-    world = quick_mesh(1, 2)
-    admin, other = world.hosts
-    apply(world, STAFF_ONLY)
-    view = admin.dashboard.find("demo")
-    assert not notes(view, admin, "too-old-for-rules")
-
-    member = view.table[other.key]
-    older = replace(member, record=replace(member.record, protocol=Since.GUESTS - 1))
-    view = replace(view, members=replace(view.members, members=view.table.change({other.key: older})))
-    found = RulesReport(view, {}, admin.runtime.wall())
-    assert f"{other.name} runs a version before 1.9.0" in notes(view, admin, "too-old-for-rules")[0]
-    assert [row["name"] for row in found.show()["members"] if row["state"] == "cannot"] == [other.name]
-    checked = found.check(STAFF_ONLY)
-    assert [row["name"] for row in checked["older"]] == [other.name]
-    assert "smeg-cli forget" in checked["mistakes"][0]["message"]
-    assert not found.check("allow: [{from: all}]")["mistakes"]

@@ -71,7 +71,7 @@ def test_one_admin_does_not_overwrite_its_own_newer_rules_unnoticed() -> None:
     assert admin.ask("rules-apply", mesh="demo", text=f"{first}\n# version: 1")["overwritten"] == present
     assert "overwritten" not in admin.ask("rules-apply", mesh="demo", text=f"{second}\n# version: {present + 1}")
     assert apply(admin, first, version=0, strict=True, replace=True) == present + 3
-    assert apply(admin, second, version=0) == present + 4, "programs for release 5 may send an old version"
+    assert apply(admin, second, version=0) == present + 4, "programs may send an old version"
 
 
 @pytest.mark.slow

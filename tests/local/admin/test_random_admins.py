@@ -129,7 +129,7 @@ class Play:
         hosts, last = self.world.hosts, last_ones(self.counted(RULES))
         (port,) = self.world.open_ports()
         assert {port_in(host.rules()["text"]) for host in hosts} == {port}
-        assert {host.port_for_release_3() for host in hosts} == {port}
+        assert {host.port_in_highest_version() for host in hosts} == {port}
         assert port in ({deed.port for deed in last} or {EVERYTHING})
         # A wrong clock may cost an admin its own change, but never that of another admin.
         latest = max((deed.time for deed in last if deed.admin not in self.wrong), default=0.0)
@@ -146,7 +146,7 @@ class Play:
         by_tag = {tag: last_ones([deed for deed in deeds if deed.tag == tag]) for tag in TAGS}
         expected = {tag for tag, last in by_tag.items() if last and not any(deed.revokes for deed in last)}
         for host in self.world.hosts:
-            assert host.tags_of(self.tagged) == host.tags_for_release_3(self.tagged) == expected
+            assert host.tags_of(self.tagged) == expected
 
 
 @pytest.mark.slow

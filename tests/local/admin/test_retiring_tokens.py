@@ -11,7 +11,6 @@ from smeg.documents.certificates import InviteCertificate
 from smeg.documents.removes import ExpiredTokens, InviteRevocation, SettingPart
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
-from smeg.gossip_versions import Since
 from tests.local.token_steps import days_later, invite, newcomer, run_job, store
 from tests.local.worlds import DAY, codes, days_pass, formed_mesh, only_via
 
@@ -104,19 +103,6 @@ def test_a_restored_admin_revives_no_token_and_ends_none_that_it_does_not_know()
     assert agree(admin, member, server)
     assert server.name in member.members("demo")
     newcomer(world).ask("join-mesh", token=unknown)
-
-
-def test_documents_stay_while_a_member_runs_release_4_and_go_after_its_upgrade() -> None:
-    world = formed_mesh(2, repair_interval=20.0)
-    admin, member = world.hosts
-    member.kill()
-    member.start(protocol=Since.RETIRED_TOKENS - 1)
-    token = invite(admin)
-    days_later(world)
-    assert SettingPart in stored(member, token)
-    member.kill()
-    member.start()
-    assert world.run(300.0, lambda: not stored(member, token) and not stored(admin, token))
 
 
 @pytest.mark.long

@@ -8,7 +8,6 @@ from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 
-from smeg.gossip_versions import Since
 from smeg.local.admin import ipv4_setting, service_definitions
 from smeg.local.admin.service_signing import ServiceSigner
 from smeg.local.changes import Change
@@ -96,12 +95,6 @@ def test_only_an_admin_adds_a_service(world: AdminsWorld) -> None:
     assert problem.code == "not-an-admin"
 
 
-def test_an_older_provider_is_refused(world: AdminsWorld, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Since, "SERVICE_ADDRESSES", Since.SERVICE_ADDRESSES + 100)
-    problem = refusal(world.hosts[0], "add-service-address", name="shop", providers=["host2"], ports=["80"])
-    assert problem.code == "old-version"
-
-
 def test_a_repeated_command_changes_nothing(world: AdminsWorld) -> None:
     assert not serve(world.hosts[0], "wiki", "host2")["changed"]
 
@@ -168,8 +161,8 @@ def test_a_service_lapses_with_its_record_and_the_next_change_revokes_its_grants
     world = AdminsWorld(4, hosts=2, admins=1)
     admin, provider = world.hosts
     address = serve(admin, "wiki", provider.name)["address"]
-    with monkeypatch.context() as older_admin:
-        older_admin.setattr(ServiceSigner, "drop_ended", lambda *_: Change())
+    with monkeypatch.context() as unaware_admin:
+        unaware_admin.setattr(ServiceSigner, "drop_ended", lambda *_: Change())
         remove(admin, "wiki")
     assert (facts(provider).settings.service_addresses, permitted(admin, provider)) == ({}, {address})
     assert remove(admin, "wiki")["changed"]
@@ -230,20 +223,20 @@ def test_services_avoid_the_sites_and_the_mapped_subnets_in_use() -> None:
     assert IPv4Address(serve(admin, "wiki", router.name)["address"]).packed[2] == LAST_RANGE - 1
 
 
-@pytest.mark.parametrize("is_older", [False, True])
-def test_a_subnet_router_skips_the_services_subnet_or_the_admin_is_told(is_older: bool, monkeypatch) -> None:
+@pytest.mark.parametrize("is_unaware", [False, True])
+def test_a_subnet_router_skips_the_services_subnet_or_the_admin_is_told(is_unaware: bool, monkeypatch) -> None:
     world = AdminsWorld(9, hosts=2, admins=1)
     admin, router = world.hosts
     serve(admin, "wiki", admin.name)
-    if is_older:
+    if is_unaware:
         monkeypatch.setattr("smeg.model.routes.shares.allocate_ranges", lambda *given: allocate_ranges(*given[:3]))
     route_subnet(router, SITE_AT_191)
     (share,) = facts(admin).shares[router.key]
-    assert (share.range == LAST_RANGE) is is_older
-    assert [len(notes(each, "service-address-conflict")) for each in (admin, router)] == [int(is_older), 0]
+    assert (share.range == LAST_RANGE) is is_unaware
+    assert [len(notes(each, "service-address-conflict")) for each in (admin, router)] == [int(is_unaware), 0]
 
 
-def test_a_service_is_moved_into_the_network_that_an_older_admin_has_chosen(monkeypatch) -> None:
+def test_a_service_is_moved_into_the_network_that_an_unaware_admin_has_chosen(monkeypatch) -> None:
     world = AdminsWorld(10, hosts=2, admins=1)
     admin, provider = world.hosts
     serve(admin, "wiki", provider.name)

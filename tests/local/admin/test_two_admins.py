@@ -31,7 +31,7 @@ def test_the_later_change_wins_however_often_the_other_admin_has_signed() -> Non
     world.run(2.0)
     home.apply(6)
     world.heal()
-    assert world.open_ports() == {member.port_for_release_3()} == {6}
+    assert world.open_ports() == {member.port_in_highest_version()} == {6}
     assert (member.rules()["by"], member.told()) == ("host2", {})
     assert [(each["by"], port_in(each["text"])) for each in home.rules()["lost"]] == [("host1", 5)]
     home.restart()
@@ -78,7 +78,7 @@ def test_a_trial_that_has_lapsed_counts_as_never_signed() -> None:
         world.run(5.0)
     read_meanwhile = away.rules()["version"]
     world.heal()
-    assert world.open_ports() == {away.port_for_release_3()} == {2}
+    assert world.open_ports() == {away.port_in_highest_version()} == {2}
     assert away.told() == home.told() == {}
     with pytest.raises(LocalError, match="another admin has changed"):
         apply_based_on(away, read_meanwhile)
@@ -154,7 +154,7 @@ def test_the_first_rules_of_a_mesh_can_lapse_too() -> None:
     world.run(4.0)
     assert member.open_port() == EVERYTHING
     admin.start()
-    assert world.run(30.0, lambda: member.port_for_release_3() == EVERYTHING)
+    assert world.run(30.0, lambda: member.port_in_highest_version() == EVERYTHING)
     assert admin.apply(3) == 3
 
 
@@ -168,12 +168,12 @@ def test_a_copy_is_void_when_its_original_is(undo: int, port: int) -> None:
     world.run(40.0)
     stolen.apply(5)
     world.cut_off()
-    assert world.run(25.0, lambda: founder.port_for_release_3() == 5)
+    assert world.run(25.0, lambda: founder.port_in_highest_version() == 5)
     founder.do("admin-remove", node=stolen.name, undo=undo)
     world.run(0.5)
     assert member.open_port() == port
     world.heal()
-    assert world.open_ports() == {member.port_for_release_3()} == {port}
+    assert world.open_ports() == {member.port_in_highest_version()} == {port}
 
 
 def test_undoing_a_trial_of_a_removed_admin_keeps_its_earlier_rules() -> None:
@@ -203,11 +203,11 @@ def test_tags_merge_one_by_one_and_taking_away_wins() -> None:
     for tag in ("web", "one", "two"):
         away.tag(member, tag)
     world.heal()
-    assert other.tags_of(member) == other.tags_for_release_3(member) == {"home", "one", "two"}
+    assert other.tags_of(member) == {"home", "one", "two"}
     assert home.told("notes")["tags-conflict"].endswith("web of host3")
     away.tag(member, "web")
     world.run(2.0)
-    assert other.tags_of(member) == other.tags_for_release_3(member) == {"home", "one", "two", "web"}
+    assert other.tags_of(member) == {"home", "one", "two", "web"}
     assert home.told("notes") == {}
 
 

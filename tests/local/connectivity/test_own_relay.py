@@ -36,7 +36,7 @@ class Own:
         self.relay = OwnRelay(node.key)
         self.relay.update(m.MembersChanged(MESH.id, self.members))
 
-    def has_older_neighbours(self) -> None:
+    def has_a_neighbour_without_net_raw(self) -> None:
         self.relay.update(m.MembersChanged(MESH.id, older(self.members, [NEIGHBOUR.key])))
 
     def dies(self, *keys: NodeKey, down: tuple[NodeKey, ...] = ()) -> None:
@@ -137,7 +137,7 @@ def test_a_restarted_client_keeps_what_its_record_named_until_it_knows_its_route
     assert own.via(1.0) == on_disk.via
     own.agrees(on_disk.via[1])
     assert own.via(2.0) == on_disk.via[:1]
-    own.has_older_neighbours()
+    own.has_a_neighbour_without_net_raw()
     assert own.via(3.0) == on_disk.via
     own.agrees()
     assert own.via(4.0) == on_disk.via[:1]

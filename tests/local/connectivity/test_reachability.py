@@ -124,7 +124,7 @@ class Wire:
                     bool(attempt.ping_address),
                     attempt.address,
                 )
-                for answer in self.others[message.to].report_result(found, self.members, self.reach[message.to]):
+                for answer in self.others[message.to].report_result(found, self.reach[message.to]):
                     assert isinstance(answer, m.SendMember)
                     back = m.Received(MESH.id, answer.channel, message.to, b"", answer.payload)
                     self.asker.add_result(back, self.now)
@@ -408,9 +408,9 @@ def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() 
     assert (attempt.member.record.wireguard, attempt.ping_address) == ((), str(attempt.member.address)), "only pinged"
 
 
-@pytest.mark.parametrize(("waited", "counts"), [(2.0, False), (9.0, True)])
-def test_a_tester_that_gave_up_before_a_slow_handshake_could_end_does_not_count(waited: float, counts: bool) -> None:
-    """Release 2 gives up after two seconds."""
+def test_a_quick_refusal_counts_on_a_slow_link() -> None:
+    """It also has no result of a ping, as from a tester with 1.9.0 that has an old record of this node."""
+    waited = 2.0
     slow = RoundTrip(0.9, 0.1)
     asker = Reachability(MESH.id, NODES[0].key, Random(1), Random(2).randbytes)
     asker.enabled = True
@@ -427,7 +427,7 @@ def test_a_tester_that_gave_up_before_a_slow_handshake_could_end_does_not_count(
                 received = m.Received(MESH.id, message.channel, message.to, b"", answer, "192.0.2.1", slow)
                 asker.add_result(received, now + waited)
         now = now + waited if asked else at
-    assert asker.outcome is (Outcome.NO_TCP if counts else Outcome.DIALLABLE)
+    assert asker.outcome is Outcome.NO_TCP
 
 
 def test_a_user_gets_the_result_of_each_tester() -> None:

@@ -9,10 +9,33 @@ from smeg.edges.disk.mesh_description import encode, parse
 from smeg.local.admin import evicting_devices
 from smeg.local.admin.evicting_devices import DeviceEvictionUpgrade
 from smeg.local.authority import Authority
+from smeg.model.devices import evictions
 from tests.local.mesh_with_phone import KEY, MeshWithPhone, has_tunnel, knows
 from tests.local.worlds import DAY, refusal
 
 pytestmark = pytest.mark.slow
+
+
+def evict_by_annex(mesh, monkeypatch):
+    """Evict the phone in the form that releases up to 1.3 have stored."""
+
+    def sign_annex(context, key, reason):
+        body = evictions.signed_body(context.mesh, *context.authority.admin(), [key])
+        context.publisher.annexes.set(evictions.LABEL, body)
+        return ()
+
+    with monkeypatch.context() as patch:
+        patch.setattr(evicting_devices, "_sign_setting", sign_annex)
+        mesh.admin.ask("evict", mesh="demo", node="phone")
+    mesh.world.run(3)
+
+
+def test_an_eviction_needs_no_annex():
+    mesh = MeshWithPhone()
+    mesh.admin.ask("evict", mesh="demo", node="phone")
+    mesh.world.run(3)
+    assert not has_tunnel(mesh.spare)
+    assert evictions.LABEL not in mesh.spare.dashboard.find("demo").facts.annexes.get(mesh.admin.key, {})
 
 
 @pytest.mark.parametrize("end", ["leaves", "is evicted"])
@@ -20,10 +43,10 @@ def test_an_eviction_outlives_its_admin(end):
     mesh = MeshWithPhone()
     mesh.first.crash()
     mesh.admin.ask("evict", mesh="demo", node="phone")
+    mesh.world.run(2)
     if end == "leaves":
         mesh.admin.ask("leave-mesh", mesh="demo")
     else:
-        mesh.world.run(2)
         mesh.founder.ask("evict", mesh="demo", node=mesh.admin.name)
     mesh.world.run(2)
     mesh.restart(mesh.spare)
@@ -37,9 +60,9 @@ def test_an_eviction_outlives_its_admin(end):
 def test_an_eviction_that_is_only_in_an_annex_lasts_once_its_admin_is_upgraded(monkeypatch):
     mesh = MeshWithPhone()
     mesh.first.crash()
-    with monkeypatch.context() as release_4:
-        release_4.delattr(DeviceEvictionUpgrade, "act")
-        mesh.admin.ask("evict", mesh="demo", node="phone")
+    with monkeypatch.context() as before_upgrade:
+        before_upgrade.delattr(DeviceEvictionUpgrade, "act")
+        evict_by_annex(mesh, monkeypatch)
     mesh.restart(mesh.admin)
     mesh.admin.ask("leave-mesh", mesh="demo")
     mesh.world.run(10)
@@ -82,12 +105,10 @@ def test_only_evictions_from_its_time_in_office_outlast_the_removal_of_an_admin(
     monkeypatch.setattr(Authority, "admin", lambda own: held.get(own) or held.setdefault(own, real_admin(own)))
     mesh.admin.ask("invite", mesh="demo")
 
-    def evict_by_annex():
-        with monkeypatch.context() as release_4:
-            release_4.setattr(evicting_devices, "_sign_setting", lambda *_: ())
-            mesh.admin.ask("evict", mesh="demo", node="phone")
-
-    steps = [evict_by_annex, lambda: mesh.founder.ask("admin-remove", mesh="demo", node=mesh.admin.name)]
+    steps = [
+        lambda: evict_by_annex(mesh, monkeypatch),
+        lambda: mesh.founder.ask("admin-remove", mesh="demo", node=mesh.admin.name),
+    ]
     for step in steps if is_in_office else reversed(steps):
         step()
         mesh.world.run(3)

@@ -166,16 +166,14 @@ def test_wrong_spares_keys_and_proofs_are_refused_and_a_spare_keeps_its_key() ->
     assert spare.ask("rotate-key", mesh="demo")["changed"]
 
 
-def test_clients_and_older_peers_cannot_be_spares() -> None:
-    world = UntracedWorld(1, 3)
-    first, older, client = world.hosts
+def test_clients_cannot_be_spares() -> None:
+    world = UntracedWorld(1, 2)
+    first, client = world.hosts
     first.start()
-    older.start(protocol=6)
     client.start(role="client")
     world.run(1.0)
     world.form()
     world.run(5.0)
-    assert "older release" in refusal(first, "add-device", spare=older.name, **PHONE).message
     assert "a client" in refusal(first, "add-device", spare=client.name, **PHONE).message
 
 

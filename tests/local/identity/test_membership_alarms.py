@@ -15,21 +15,15 @@ from tests.helpers.builders import DAY, VERIFIER, WALL, MadeMesh, NodeStore
 from tests.local.worlds import context_of
 
 
-def warning(days_left: int, time_limited: bool = False, outdated: tuple[str, ...] = ()) -> str:
-    problem = expiry_warning("home", WALL + days_left * DAY, WALL, time_limited=time_limited, outdated=outdated)
+def warning(days_left: int, time_limited: bool = False) -> str:
+    problem = expiry_warning("home", WALL + days_left * DAY, WALL, time_limited=time_limited)
     return f"{problem.message} {problem.hint}"
-
-
-def test_the_warning_names_the_members_of_older_releases() -> None:
-    assert "upgrade smeg-node on lima, tokyo" in warning(29, outdated=("tokyo", "lima"))
-    many = warning(-400, outdated=tuple(f"n{number}" for number in range(9)))
-    assert "and 4 more" in many
-    assert "ended on" in many
 
 
 def test_only_a_time_limited_member_is_warned_that_its_membership_ends() -> None:
     assert "membership of home ends on" in warning(5, time_limited=True)
     assert "stays a member" in warning(5)
+    assert "ended on" in warning(-400)
 
 
 def test_the_warning_ends_with_a_renewal_or_with_the_membership() -> None:

@@ -1,0 +1,159 @@
+"""A member from before 1.9.0 is reported. Only a running one holds anything back."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from smeg import messages as m
+from smeg.answers.status.unsupported_members import unsupported_members
+from smeg.errors import LocalError
+from smeg.replacing import replace
+from smeg.sso.settings import Folders
+from smeg.sso.setup import find_warnings
+from tests.access.company import Company
+from tests.local.admins_world import MESH
+
+pytestmark = pytest.mark.slow
+
+GOSSIP_OF_1_8 = 11
+STAFF_ONLY = "allow:\n- {from: non-guests}\n"
+INVITE_GUEST = "invite", "--owner", "priya", "--reach", "laptop:ssh"
+
+
+@pytest.fixture
+def world(monkeypatch):
+    """An admin, the unsupported member `old`, and `laptop`. Simulated time passes while a command waits."""
+    world = Company(3)
+    admin, old, laptop = world.hosts
+    old.configured_name = "old"
+    old.kill()
+    old.start(protocol=GOSSIP_OF_1_8)
+    laptop.reset("laptop")
+    world.hire(old)
+    world.hire(laptop)
+    admin.does("rules", "remove", "--yes")
+
+    def poll_for(seconds):
+        for _ in range(int(seconds)):
+            yield
+            world.run(1)
+
+    monkeypatch.setattr("smeg.steps.rules_wait.poll_for", poll_for)
+    return world
+
+
+def reported(host):
+    """What `status` says about versions, by its list and the code."""
+    status = host.dashboard.status(None, host.runtime.now())
+    rows = ((kind, row) for kind in ("problems", "notes") for row in status[kind])
+    return {(kind, row["code"]): row for kind, row in rows if row["code"].startswith(("unsupported-", "older-"))}
+
+
+def switch_off(world):
+    admin, old, _ = world.hosts
+    old.crash()
+    assert world.run(120, lambda: old.key in admin.view.pruned)
+
+
+def test_a_running_one_is_a_problem_until_it_is_upgraded(world):
+    admin, old, _ = world.hosts
+    ((place, problem),) = reported(admin).items()
+    assert place == ("problems", "unsupported-version")
+    assert problem["message"].endswith("may ignore rules, expiries and evictions: old")
+    old.restart()
+    assert world.run(30, lambda: not reported(admin))
+
+
+def test_an_offline_one_is_a_note_until_it_is_forgotten(world):
+    admin = world.hosts[0]
+    switch_off(world)
+    ((place, note),) = reported(admin).items()
+    assert place == ("notes", "unsupported-offline")
+    assert "smeg-cli forget demo" in note["hint"]
+    assert "admin remove" not in note["hint"]
+    admin.does("forget", "old")
+    assert not reported(admin)
+
+
+def test_an_offline_admin_has_to_be_removed_first(world):
+    admin = world.hosts[0]
+    admin.does("admin", "add", "old")
+    switch_off(world)
+    (note,) = reported(admin).values()
+    assert note["hint"].endswith("for old, run `smeg-cli admin remove demo NAME` first")
+
+
+def test_an_offline_one_is_no_problem_just_after_a_start(world):
+    admin = world.hosts[0]
+    switch_off(world)
+    admin.kill()
+    admin.start()
+    seen = set()
+    for _ in range(100):
+        world.run(0.1)
+        seen.update(reported(admin))
+    assert seen == {("notes", "unsupported-offline")}
+
+
+def test_a_running_one_is_a_problem_again_soon_after_a_start(world):
+    admin = world.hosts[0]
+    admin.restart()
+    assert world.run(10, lambda: ("problems", "unsupported-version") in reported(admin))
+
+
+def test_a_hidden_one_and_one_whose_daemon_is_down_are_offline(world):
+    admin, old, _ = world.hosts
+    view = admin.view
+    members = m.MembersChanged(view.id, view.table.change({old.key: None}), all_members=view.table)
+    is_down = replace(view.liveness, down=frozenset({old.key}))
+    for changed in (replace(view, members=members), replace(view, liveness=is_down)):
+        (note,) = unsupported_members(changed, admin.key, admin.runtime.now())
+        assert (note.code, note.message.endswith(": old")) == ("unsupported-offline", True)
+
+
+def test_rules_status_lists_it_as_unable(world):
+    admin = world.hosts[0]
+    admin.do("rules-apply", text="allow: [{from: all}]")
+    world.run(2)
+    (row,) = (row for row in admin.rules()["members"] if row["state"] != "enforced")
+    assert (row["name"], row["state"], "1.9.0" in row["problem"]) == ("old", "cannot", True)
+
+
+def test_non_guests_is_refused_while_it_runs(world):
+    admin = world.hosts[0]
+    (mistake,) = admin.dashboard.rules(MESH, admin.runtime.wall()).check(STAFF_ONLY)["mistakes"]
+    assert (mistake["line"], "1.9.0: old;" in mistake["message"]) == (2, True)
+    with pytest.raises(LocalError) as caught:
+        admin.do("rules-apply", text=STAFF_ONLY)
+    assert caught.value.problem.code == "old-version"
+    assert "old: runs an unsupported version" in admin.refuses(*INVITE_GUEST)["message"]
+    assert admin.rules()["text"] is None
+
+
+def test_an_offline_one_holds_back_neither_non_guests_nor_a_guest(world):
+    admin = world.hosts[0]
+    switch_off(world)
+    assert admin.does(*INVITE_GUEST)["token"]
+    assert "non-guests" in admin.rules()["text"]
+
+
+def test_expiries_and_revocations_warn_of_it(world):
+    admin = world.hosts[0]
+    admin.do("grant", node="laptop", exit=True)
+    world.run(5)
+    answers = (
+        admin.do("grant", node="laptop", exit=True, revoke=True),
+        admin.do("grant", node="laptop", lasts=3600),
+        admin.do("invite", lasts=3600),
+    )
+    for answer in answers:
+        (warning,) = (row for row in answer["warnings"] if row["code"] == "old-version")
+        assert warning["message"].endswith(": old")
+
+
+def test_the_sign_on_service_warns_of_it(world, tmp_path):
+    admin = world.hosts[0]
+    folders = Folders(tmp_path, tmp_path)
+    folders.policy.write_text("allow: {groups: [staff]}")
+    warnings = find_warnings(lambda call: admin._send(None, call, None), SimpleNamespace(mesh=MESH), folders)
+    assert any(each.endswith("upgrade or forget old") for each in warnings)
