@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import configparser
 import io
 import os
 import re
@@ -16,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from smeg.edges.packaging.running import LOCKS, PACKAGING
+from smeg.edges.packaging.running import LOCKS
 from tests.helpers.cache import CACHE, build_step, cached, forget_unused
 from tests.machines.machine import Machine
 from tests.machines.trees import layers
@@ -121,18 +120,8 @@ def source(commit: str | None = COMMIT) -> bytes:
 def wheels(release: int, commit: str | None = COMMIT) -> Path:
     """A folder with all that pip needs to install smegmesh on this release, for `PIP_FIND_LINKS`."""
     with tarfile.open(fileobj=io.BytesIO(source(commit))) as tar:
-        if b"--require-hashes" in _text_in(tar, f"{PACKAGING}/from-source.sh"):
-            locks = (_text_in(tar, f"{LOCKS}/{name}") for name in ("build-requirements.txt", "requirements.txt"))
-            return _wheels(release, b"".join(locks).decode())
-        # Up to release 5, `make install` took the newest packages.
-        metadata = configparser.ConfigParser()
-        metadata.read_string(tar.extractfile("setup.cfg").read().decode())
-    needed = ["setuptools", "wheel", metadata["options"]["install_requires"], metadata["options.extras_require"]["api"]]
-    return _wheels(release, "\n".join(needed))
-
-
-def _text_in(tar: tarfile.TarFile, name: str) -> bytes:
-    return tar.extractfile(name).read() if name in tar.getnames() else b""
+        locks = [tar.extractfile(f"{LOCKS}/{name}").read() for name in ("build-requirements.txt", "requirements.txt")]
+    return _wheels(release, b"".join(locks).decode())
 
 
 def locked_wheels(release: int) -> Path:

@@ -8,6 +8,7 @@ from tests.machines.packages import install_tar
 from tests.machines.router import INTERNET
 from tests.machines.user import form_mesh, install, ping, wait_until_all_reach_each_other
 from tests.machines.watching import files_left, no_ping_lost, traces_in_the_running_system
+from tests.released.kept import NEWEST
 from tests.released.programs import commit_of
 
 
@@ -57,10 +58,9 @@ def test_the_users_are_made_again_in_the_groups_that_a_purge_has_left(bed: Bed) 
     assert one.run(groups).split() == ["smeg-node", "smeg-api"]
 
 
-def test_an_upgrade_from_release_3_loses_no_ping(bed: Bed) -> None:
-    release_3 = commit_of(3)
+def test_an_upgrade_from_the_last_release_loses_no_ping(bed: Bed) -> None:
     one, two = bed.boot("one", "two")
-    install(one, two, commit=release_3)
+    install(one, two, commit=commit_of(NEWEST))
     form_mesh(one, two)
     one.run("smeg-cli service install --api")
     daemons = {one.run(DAEMON), two.run(DAEMON)}

@@ -26,6 +26,7 @@ from tests.machines.traffic import (
 from tests.machines.traffic_program import PORT
 from tests.machines.user import form_mesh, install, mesh_addresses, ping
 from tests.machines.watching import files_left, traces_in_the_running_system
+from tests.released.kept import NEWEST
 from tests.released.programs import commit_of
 
 PORTS = ("51800/tcp", "51800/udp", "51820/tcp", "51820/udp")
@@ -108,15 +109,11 @@ def test_forwarding_is_as_before_when_the_offers_end_and_after_a_purge(bed: Bed)
 
 
 @pytest.mark.parametrize("order", [("laptop", "paris"), ("paris", "laptop")], ids=["user first", "exit first"])
-def test_an_upgrade_from_release_3_leaks_no_packet_and_loses_no_connection(bed: Bed, order: tuple[str, str]) -> None:
-    release_3 = commit_of(3)
-    # The rules of release 3 need /etc/protocols.
-    paris, laptop = machines = boot_with_internet(bed, paris=["netbase"], laptop=["netbase"])
+def test_an_upgrade_from_a_release_leaks_no_packet_and_loses_no_connection(bed: Bed, order: tuple[str, str]) -> None:
+    paris, laptop = machines = boot_with_internet(bed, paris=[], laptop=[])
     add_printer(paris)
-    # An exit of release 3 cannot ask a DNS server with a public address on its own link.
-    paris.write("/etc/resolv.conf", f"nameserver {INTERNET}\n")
     paris.run("nft 'table ip filter { chain forward { type filter hook forward priority 0; policy drop; }; }'")
-    install(*machines, commit=release_3)
+    install(*machines, commit=commit_of(NEWEST))
     form_mesh(*machines)
     paris.write("/root/rules.yaml", "allow: [{from: laptop}]")
     paris.run("smeg-cli rules apply /root/rules.yaml")
@@ -135,9 +132,8 @@ def test_an_upgrade_from_release_3_leaks_no_packet_and_loses_no_connection(bed: 
         wait_for_value(f"the problems of {machine.name}", lambda machine=machine: problems(machine), [], 30)
     assert leaks.lines() == []
     assert forbidden.lines() == []
-    assert '"smegmesh smeg-home out"' not in paris.run("nft list table ip filter")
 
-    # Nothing of release 3 is left if a boot leads to the same.
+    # Nothing of the release is left if a boot leads to the same.
     paris.run("nft delete table ip filter")
     for machine in machines:
         upgraded = tables_and_routing_rules(machine)

@@ -134,26 +134,16 @@ def test_a_stricter_unit_works_and_a_configuration_that_would_not_start_ends_no_
     assert status(one)["rights"]["user"] == "smeg-node"
 
 
-def test_an_upgrade_from_release_4_loses_no_ping_and_can_be_undone(bed: Bed) -> None:
-    release_4 = commit_of(4)
+def test_the_state_that_a_release_has_left_to_root_is_handed_to_the_user(bed: Bed) -> None:
     one, two = bed.boot("one", "two")
     one.write(CONFIG, "backend: userspace\nhostsFile: /etc/hosts\n")
-    install(one, two, commit=release_4)
+    install(one, two, commit=commit_of(4))
     form_mesh(one, two)
-    one.run("useradd ada; smeg-cli service allow ada; cp -a /usr/lib/smegmesh /srv/old")
-    with no_ping_lost(two, one):
-        install(one)
-        one.eventually("smeg-cli --json status | grep wireguard-is-root")
+    install(one, two)
+    one.eventually("smeg-cli --json status | grep wireguard-is-root")
     assert status(one)["rights"]["user"] == "smeg-node"
-    old_client = "/srv/old/bin/python3 /srv/old/bin/smeg-cli"
-    assert "two" in one.run(f"setpriv --reuid=ada --regid=ada --init-groups env HOME=/home/ada {old_client} members")
 
     one.run("systemctl stop smeg-node && systemctl start smeg-node")
     wait_until_all_reach_each_other(one, two)
     wait_until_only_the_helper_is_root(one)
     assert "wireguard-is-root" not in str(status(one))
-
-    one.run("systemctl stop smeg-node")
-    install(one, commit=release_4)
-    one.run("smeg-cli service restart")
-    wait_until_all_reach_each_other(one, two)

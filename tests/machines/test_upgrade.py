@@ -23,6 +23,7 @@ from tests.machines.newer_version import (
 )
 from tests.machines.user import mesh_name, wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost
+from tests.released.kept import NEWEST
 from tests.released.programs import commit_of
 
 
@@ -45,11 +46,10 @@ def ssh_session_survives(laptop: Machine, server: Machine) -> Iterator[None]:
 
 
 def test_five_machines_are_upgraded_without_a_lost_ping_or_ssh_session(bed: Bed) -> None:
-    release_4 = commit_of(4)
     newer = packages.tar(NEWER, OBEYS_FAULT)
     laptop = boot_laptop(bed)
     old = boot_server(bed, laptop, "old", packages=(*packages.BUILD_PACKAGES, *WITH_SSH))
-    packages.make_install(old, release_4)
+    packages.make_install(old, commit_of(NEWEST))
     servers = [old, *(boot_server(bed, laptop, name) for name in ("db", "web"))]
     servers.append(boot_server(bed, laptop, "cloud", nat="cloud"))
     answer_to(laptop, f"sudo smeg-cli add {' '.join(f'admin@{server.public_address}' for server in servers)}")

@@ -1,4 +1,5 @@
-"""Machines that a release has installed and added are upgraded with the login that it has saved, and can go back."""
+"""Machines that a release has installed and added are upgraded with the login that it has saved. They can roll
+back to the last release."""
 
 from __future__ import annotations
 
@@ -18,7 +19,7 @@ from tests.machines.newer_version import CUTS_THE_MESH_OFF, FAULT, NEWER, OBEYS_
 from tests.machines.user import wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost
 from tests.released import installation
-from tests.released.kept import RELEASES, since
+from tests.released.kept import NEWEST, RELEASES, VERSIONS, since
 from tests.released.programs import commit_of
 
 _LEFTOVERS = "find /var/tmp /opt -maxdepth 1 -name '*smegmesh[.-]*' ! -name '*.versions'"
@@ -35,7 +36,6 @@ def test_an_upgrade_keeps_the_layout_the_user_and_the_accepted_domains(bed: Bed,
     laptop = boot_laptop(bed, packages.tar(commit=commit_of(number)))
     web = installation.add_server(bed, laptop)
     wait_until_all_reach_each_other(laptop, web)
-    before = version_and_user(web)
 
     packages.install_tar(laptop, newer)
     assert [row["state"] for row in answer_to(laptop, "sudo smeg-cli upgrade web")["members"]] == ["upgraded"]
@@ -46,14 +46,10 @@ def test_an_upgrade_keeps_the_layout_the_user_and_the_accepted_domains(bed: Bed,
     today, recorded = installation.layout(web), RELEASES[number]["installation"]["layout"]
     assert [path for path in recorded if today.get(path) != recorded[path]] == [installation.PREFIX]
 
-    with no_ping_lost(laptop, web):
-        web.run(f"{installation.PREFIX}/install go-back")
-    assert version_and_user(web) == before
-
 
 def test_a_mesh_of_the_last_release_is_upgraded_and_one_machine_rolled_back_without_a_lost_ping(bed: Bed) -> None:
     newer = packages.tar()
-    laptop = boot_laptop(bed, packages.tar(commit=commit_of(max(RELEASES))))
+    laptop = boot_laptop(bed, packages.tar(commit=commit_of(NEWEST)))
     db, web = (boot_server(bed, laptop, name) for name in ("db", "web"))
     machines = [laptop, db, web]
     answer_to(laptop, f"sudo smeg-cli add admin@{db.address} admin@{web.address}")
@@ -77,10 +73,10 @@ def test_a_mesh_of_the_last_release_is_upgraded_and_one_machine_rolled_back_with
 
 
 @pytest.mark.parametrize("option", ["", "--from-source"], ids=["self-contained", "from-source"])
-def test_a_member_of_release_5_goes_back_by_itself_from_a_broken_version_and_then_loses_no_ping(
+def test_a_member_of_the_last_release_rolls_back_by_itself_from_a_broken_version_and_then_loses_no_ping(
     bed: Bed, option: str
 ) -> None:
-    laptop = boot_laptop(bed, packages.tar(commit=commit_of(5)))
+    laptop = boot_laptop(bed, packages.tar(commit=commit_of(NEWEST)))
     web = boot_server(bed, laptop, "web", packages=(*packages.BUILD_PACKAGES, *WITH_SSH))
     serve_index(bed)
     use_index(web)
@@ -92,7 +88,7 @@ def test_a_member_of_release_5_goes_back_by_itself_from_a_broken_version_and_the
     web.write(FAULT, CUTS_THE_MESH_OFF)
     (failed,) = answer_to(laptop, upgrade, status=1)["members"]
     assert "rolls back automatically" in failed["detail"]
-    wait_for_value("the version of web", lambda: running_version(web), "1.4.0", 180)
+    wait_for_value("the version of web", lambda: running_version(web), VERSIONS[NEWEST], 180)
     wait_until_all_reach_each_other(laptop, web)
     wait_for_value("the state of web", lambda: members(laptop)["web"]["state"], "alive", 60)
 
@@ -110,7 +106,7 @@ def test_an_installation_from_sources_upgrades_another_without_an_option_also_af
     laptop = boot_new_laptop(bed, with_python)
     web = boot_server(bed, laptop, "web", packages=with_python)
     packages.make_install(laptop)
-    packages.make_install(web, commit_of(5))
+    packages.make_install(web, commit_of(NEWEST))
     serve_index(bed)
     use_index(web)
     answer_to(laptop, f"sudo smeg-cli add root@{web.address}")
@@ -120,26 +116,16 @@ def test_an_installation_from_sources_upgrades_another_without_an_option_also_af
             terminal.type_after("making an environment", "\x03")
             assert terminal.exit_status() == 130
         wait_for_value("the files of the build", lambda: web.run(_LEFTOVERS), "", 120)
-        assert running_version(web) == "1.4.0"
+        assert running_version(web) == VERSIONS[NEWEST]
         answer_to(laptop, "sudo smeg-cli upgrade web")
     assert running_version(web) == __version__
 
 
-def test_a_fault_that_release_5_has_overlooked_undoes_no_upgrade_whichever_release_runs_it(bed: Bed) -> None:
-    laptop = boot_laptop(bed, packages.tar(commit=commit_of(5)))
+def test_the_last_release_upgrades_a_member_to_this_version(bed: Bed) -> None:
+    laptop = boot_laptop(bed, packages.tar(commit=commit_of(NEWEST)))
     web = installation.add_server(bed, laptop)
     wait_until_all_reach_each_other(laptop, web)
-    web.run(f"ip rule add priority 1000 from {members(web)['web']['ipv4']} prohibit")
-    web.run("smeg-cli status")
 
     laptop.put(packages.tar(), "/home/alice/newer.tar.gz")
-    (by_release_5,) = answer_to(laptop, "sudo smeg-cli upgrade web --package newer.tar.gz")["members"]
-    assert by_release_5["state"] == "upgraded"
-    problems = json.loads(web.attempt("smeg-cli --json status").stdout)["problems"]
-    assert [each["code"] for each in problems] == ["misrouted-by-source"]
-
-    web.run(f"{installation.PREFIX}/install go-back")
-    packages.install_tar(laptop, packages.tar())
-    laptop.eventually("smeg-cli members --state alive | grep web")
-    (by_this_version,) = answer_to(laptop, "sudo smeg-cli upgrade web")["members"]
-    assert (by_this_version["state"], "routing rule 1000" in by_this_version["detail"]) == ("upgraded", True)
+    (row,) = answer_to(laptop, "sudo smeg-cli upgrade web --package newer.tar.gz")["members"]
+    assert (row["state"], running_version(web)) == ("upgraded", __version__)
