@@ -7,12 +7,12 @@ A new kind needs three things (for an example, see `addressing/ipv4.py` and `sme
 2. A row in `KINDS`. To detect that the database has lost it, also list it in `smeg/membership/recovery.py`.
 3. A command that signs it with `context.setting_signer.sign_change`.
 
-Older releases store and forward a setting that they do not know.
+Members store and forward a setting that they do not know.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum, auto
 from functools import partial
 
@@ -47,7 +47,7 @@ MergedStates = Mapping[str, MergedState]
 
 class MergePolicy(Enum):
     LATEST_WINS = auto()
-    """The latest change wins. Members check the timestamps, and an admin signs a copy of the winner for release 1.2."""
+    """The latest change wins. Members check the timestamps, and an admin signs a copy of the winner."""
     ITEM_BY_ITEM = auto()
     """Each member merges the concurrent versions when it reads the setting."""
     ANY_VERSION = auto()
@@ -76,8 +76,6 @@ class SettingKind(Struct, frozen=True, kw_only=True):
     name: str
     """The name of the setting. If it ends with a colon, it is the common prefix of many settings' names."""
     merge: MergePolicy
-    legacy_values: Callable[[MergedStates, MeshAndSigners], Iterable[tuple[MergedState, bytes]]] | None = None
-    """Returns the values that an admin has to sign, because release 1.2 reads this kind but does not merge it."""
     conflict: Callable[[MergedStates, MeshAndSigners], Problem | None] | None
     """Tells admins in `status` that a change has lost. None if no change can lose, or another kind reports it."""
     event: str
@@ -129,12 +127,6 @@ def _limit_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Proble
     return LIMIT_CONFLICT.problem(f"{change}, so the stricter change applies")
 
 
-def _legacy_tag_values(merged_states: MergedStates, mesh: MeshAndSigners) -> Iterator[tuple[MergedState, bytes]]:
-    for member, state in tags.member_settings(mesh.members, merged_states):
-        if (value := tags.legacy_value(member, state)) is not None:
-            yield state, value
-
-
 def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
     records = _concurrent_changes(merged_states, name_merging.SETTING)
     options = _concurrent_changes(merged_states, split_dns_options.SETTING)
@@ -176,7 +168,6 @@ KINDS = (
     SettingKind(
         name=tags.PREFIX,
         merge=MergePolicy.ITEM_BY_ITEM,
-        legacy_values=_legacy_tag_values,
         conflict=_tags_conflict,
         event="tags-changed",
         history=setting_history.tag_lines,

@@ -105,7 +105,7 @@ def device_value(device: Device, state: MergedState, tags: frozenset[str]) -> by
 
 class _DeviceValue(msgspec.Struct):
     entrance: str
-    name: str = ""  # Version 1.7.0 and older sign none.
+    name: str = ""  # Empty if signed before 1.8.0.
 
 
 def tagged_devices(settings: Mapping[str, MergedState]) -> Iterator[tuple[NodeKey, Device]]:
@@ -178,7 +178,7 @@ def requested_tags(arguments: Mapping[str, Any]) -> frozenset[str]:
 def apply_change(before: Iterable[str], changed: frozenset[str], revoke: bool) -> frozenset[str]:
     """Grant or revoke the tags `changed`, and return the member's new tags. Raises `LocalError`.
 
-    Release 1.2 signed non-ASCII tags as they were typed, and no rule matches those. That old spelling is removed.
+    A setting that 1.2.0 has signed has non-ASCII tags as they were typed, which no rule matches. These are removed.
     A new owner replaces the former one.
     """
     before = frozenset(before)
@@ -261,15 +261,3 @@ def overruled(member: Member, state: MergedState) -> frozenset[str]:
     """The tags that one admin has granted to a member while another concurrently revoked them."""
     found = merge(state.concurrent, member.certified.joined_with)
     return found.overruled if found is not None else NONE
-
-
-def legacy_value(member: Member, state: MergedState) -> bytes | None:
-    """The value that an admin has to sign so that release 1.2, which reads only the highest version, sees the merged
-    tags. None if it already does. An empty value unsets the setting, so that the invitation's tags apply."""
-    admission_id = member.certified.joined_with
-    found = merge(state.concurrent, admission_id)
-    merged = found.tags if found is not None else None
-    highest_version = state.settings[0]
-    if read_tags(highest_version.value, admission_id) == merged:
-        return None
-    return write_tags(merged, admission_id) if merged is not None else b""
