@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence, Set
+from collections.abc import Mapping, Sequence, Set
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -18,7 +18,8 @@ from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.commands.members import IDENTIFY, MEMBERS, MemberList, MemberRow
 from smeg.edges.ssh.destinations import MAX_PORT
 from smeg.edges.ssh.settings import Setting
-from smeg.errors import SmegError, suppress_codes
+from smeg.errors import SmegError
+from smeg.gossip_versions import is_unsupported
 from smeg.steps.redaction import problem_fields
 from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.member_logins import MemberLogins
@@ -53,7 +54,7 @@ def upgrade(
     """Upgrade other members to this machine's version, over ssh.
 
     The members are upgraded one at a time, and their tunnels keep running. At the first new problem the command stops,
-    and rolls that member back.
+    and rolls that member back. With --all, members with an unsupported version come first.
 
     The exit status is 3 if ssh did not reach a member, or if a MEMBER that you have named was skipped.
     """
@@ -73,7 +74,7 @@ def upgrade(
 
     if all_members:
         others = [row for row in all_rows if not row["self"]]
-        selected = sorted(others, key=lambda row: row["name"])
+        selected = sorted(others, key=_unsupported_first)
     else:
         selected = find_members(all_rows, [name for name, _ in confirmed])
 
@@ -95,9 +96,34 @@ def upgrade(
         report("hint", hint)
     else:
         _report_advice(states, logins.zone)
+    _report_unsupported(member_list["mesh"]["name"], selected, rows)
     if settings.machine_format is not None:
         settings.write({"mesh": member_list["mesh"], "members": rows, "changed": "upgraded" in states})
     return _exit_status(states, all_members)
+
+
+def _unsupported_first(member: MemberRow) -> tuple[bool, str]:
+    return not is_unsupported(member["protocol"]), member["name"]
+
+
+def _report_unsupported(mesh: str, members: Sequence[MemberRow], rows: Sequence[Mapping[str, object]]) -> None:
+    """Say what to do about the unsupported members that this command could not upgrade. `rows` are their outcomes."""
+    offline = []
+    passed_over = []
+    for member, row in zip(members, rows, strict=True):
+        if not is_unsupported(member["protocol"]):
+            continue
+        if member["state"] == "pruned":
+            offline.append(member["name"])
+        elif row["state"] in ("unreachable", "skipped"):
+            passed_over.append(member["name"])
+
+    if offline:
+        report("note", f"these offline members last ran an unsupported version: {', '.join(offline)}")
+        report("hint", f"upgrade them when they return, or drop them with `smeg-cli forget {mesh} NAME`")
+    if passed_over:
+        report("warning", f"these members still have an unsupported version: {', '.join(passed_over)}")
+        report("hint", "upgrade each of them on that machine: see `smeg-cli manual upgrade`")
 
 
 def _exit_status(states: Set[object], all_members: bool) -> int:
@@ -136,8 +162,7 @@ def _reject_former_names(daemon: DaemonClient, member_list: MemberList, texts: S
     for text in texts:
         member = find_members(member_list["members"], [text])[0]
         if member["node"].startswith(text.lower()):
-            with suppress_codes("unknown-command"):
-                daemon.ask(IDENTIFY({"mesh": member_list["mesh"]["id"], "node": text}))
+            daemon.ask(IDENTIFY({"mesh": member_list["mesh"]["id"], "node": text}))
 
 
 def _upgrade_sequentially(upgrader: Upgrader, members: Sequence[MemberRow]) -> list[dict[str, object]]:
