@@ -29,9 +29,7 @@ def encoding_problem(text: str) -> str:
     """The problem with a text that contains bytes that are not UTF-8, and what to do; empty if there are none."""
     if UNDECODED.search(text) is None:
         return ""
-    # Windows saves text in this encoding in Western Europe and America.
-    meant = text.encode("utf-8", "surrogateescape").decode("cp1252", "replace")
-    return f"is not saved as UTF-8 (save the file as UTF-8; in Windows-1252 it reads {meant!r})"
+    return "is not saved as UTF-8 (save the file as UTF-8)"
 
 
 def one_line_problem(text: str) -> str:

@@ -1,4 +1,4 @@
-"""Text is read in every Unicode encoding in which editors save it. For other text, `odd` describes what is wrong."""
+"""Text is read in every Unicode encoding in which editors save it. For other text, a message says what is wrong."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ def test_text_is_read_in_every_unicode_encoding(text: str, encoding: str) -> Non
     assert decode(text.encode(encoding)) == text
 
 
-def test_text_that_is_not_unicode_is_reported_with_its_likely_meaning() -> None:
+def test_text_that_is_not_unicode_is_reported_as_such() -> None:
     text = decode("name: Zürich".encode("cp1252"))
     assert text.startswith("name: Z")
-    assert "save the file as UTF-8; in Windows-1252 it reads 'name: Zürich'" in one_line_problem(text)
+    assert one_line_problem(text) == "is not saved as UTF-8 (save the file as UTF-8)"
 
 
 @pytest.mark.parametrize(

@@ -129,4 +129,3 @@ def test_a_file_is_read_in_the_encoding_that_it_was_saved_in(encoding: str) -> N
 def test_letters_that_are_no_unicode_are_refused_where_they_matter() -> None:
     text = decode("name: paris\nstateDir: /srv/Büro\n".encode("cp1252"))
     assert "file:2: stateDir: is not saved as UTF-8" in error_of(text)
-    assert "/srv/Büro" in error_of(text)

@@ -31,6 +31,7 @@ from smeg.commands.alerts import (
 )
 from smeg.errors import LocalError, SmegError
 from smeg.steps.redaction import problem_fields
+from smeg.text_decoding import decode
 
 _MAX_INPUT_BYTES = 64 * 1024
 _MAX_NAMED = 20
@@ -122,7 +123,7 @@ def _read_url() -> str:
         typed: str = click.prompt("URL of the webhook", hide_input=True, err=True)
         return typed.strip()
     data = sys.stdin.buffer.read(_MAX_INPUT_BYTES + 1)
-    words = data.decode("utf-8-sig", errors="replace").split()
+    words = decode(data).split()
     if len(words) != 1 or len(data) > _MAX_INPUT_BYTES:
         raise click.UsageError("standard input must contain one URL, and nothing else")
     return words[0]
