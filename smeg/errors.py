@@ -48,12 +48,6 @@ def set_in_configuration_error(key: str, what: str, otherwise: str = "") -> Loca
     return LocalError("set-in-configuration", f"{what} is set by {key} in the configuration of smeg-node", hint)
 
 
-def absent_unknown_error() -> LocalError:
-    """A daemon of release 1.7 ignores the request for absent machines and tokens, and so seems to know none."""
-    message = "the running smeg-node is too old to list the machines that have left"
-    return LocalError("daemon-outdated", message, "run `smeg-cli service restart`")
-
-
 class RemoteError(SmegError):
     """Received data is malformed, unauthorised or not acceptable now."""
 

@@ -10,7 +10,6 @@ from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.commands.admins import GRANT, GrantArguments, GrantRequest, NodePermissions, PermissionArguments
 from smeg.commands.declaration import Http
-from smeg.steps.granting import change_permissions
 
 router = APIRouter()
 
@@ -18,7 +17,7 @@ router = APIRouter()
 @operation(router, Http("POST /meshes/{mesh}/grants"))
 def grant(daemon: Daemon, arguments: GrantArguments) -> NodePermissions:
     """Give a member tags, the permission to advertise routes or to be an exit node, or an expiry of its access."""
-    return change_permissions(daemon.ask, {**arguments, "revoke": False})
+    return daemon.ask(GRANT({**arguments, "revoke": False}))
 
 
 @operation(router, Http("POST /meshes/{mesh}/revocations"))

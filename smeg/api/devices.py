@@ -1,6 +1,6 @@
 """Implements the REST operations that generate wg-quick configuration files, for a device or for this node.
 
-A device may get a second file, which connects to a backup peer (`spare` in the JSON). The older `export --static`
+A device may get a second file, which connects to a backup peer (`spare` in the JSON). `export --static`
 calls a device a static client, and makes a single file, without the mesh's DNS names.
 """
 
@@ -69,8 +69,8 @@ class CreateFilesRequest(DeviceOptions, QrOption):
     lasts: NotRequired[Annotated[int, Constraints("duration", low=1, high=ADMIN_CERTIFICATE_LIFETIME)] | None]
     """Only for a new device, on an admin: how long its access lasts. Unlike `expires`, this can be extended."""
     android: NotRequired[bool]
-    """Whether the device runs Android, which may ignore the first of two DNS servers. Then `dns` defaults to `mesh`,
-    unless a peer with 1.7.0 needs the second server."""
+    """Whether the device runs Android, which may ignore the first of two DNS servers. Then `dns` defaults to
+    `mesh`."""
 
 
 class QrFields(QrField):

@@ -92,8 +92,8 @@ async def _event_stream(
         daemon_gone = False
         yield _there_event(batch)
         while is_allowed is None or await is_allowed():
-            for event in batch.get("events") or []:
-                yield _sse_event(str(event.get("kind")), event, f"{batch.get('run')}:{event.get('number')}")
+            for event in batch["events"]:
+                yield _sse_event(event["kind"], event, f"{batch['run']}:{event['number']}")
                 idle_seconds = 0.0
 
             next_poll = EVENTS({"mesh": mesh, "run": batch["run"], "since": batch["next"]})

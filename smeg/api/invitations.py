@@ -50,7 +50,7 @@ def invite(daemon: Daemon, arguments: InviteWithQrRequest) -> Invite:
     with reach_in_force(daemon, arguments, options) as warnings:
         created = create_token(daemon.ask, arguments)
     token = created["token"]
-    warnings += created.get("warnings", [])
+    warnings += created["warnings"]
     return {"token": token, "warnings": warnings, "changed": True, **qr_field(arguments, token)}
 
 
@@ -61,7 +61,7 @@ class CodeRequest(AdmissionArguments, ReachOptions):
 class ShortCode(Changed, EndWarnings):
     code: str
     """A secret, which works once, such as `7-amber-fox@203.0.113.7`. If this node is behind NAT, it has six words
-    and the address of a peer, or is a token if no peer can serve codes."""
+    and the address of a peer."""
     seconds: int
     """How long the code works."""
     command: str
@@ -78,7 +78,7 @@ def make_code(daemon: Daemon, arguments: CodeRequest) -> ShortCode:
     with reach_in_force(daemon, admission, options) as warnings:
         code, created, note = new_join_code(daemon.ask, admission, daemon.socket)
     command = f"sudo smeg-cli up {code}"
-    warnings += created.get("warnings", [])
+    warnings += created["warnings"]
     return ShortCode(code=str(code), seconds=CODE_SECONDS, command=command, note=note, warnings=warnings, changed=True)
 
 

@@ -110,7 +110,7 @@ class MeshAccess:
         try:
             if self.sign_ins.meshes:
                 response = await anyio.to_thread.run_sync(self._daemon.ask, LIST_MESHES({}))
-                addresses = {mesh["address"]: mesh["id"] for mesh in response["meshes"] if mesh.get("address")}
+                addresses = {mesh["address"]: mesh["id"] for mesh in response["meshes"] if mesh["address"]}
         finally:
             await self.listen_at(addresses)  # Even without the daemon, obsolete sockets are closed.
 

@@ -35,7 +35,7 @@ def install_error_handlers(app: FastAPI) -> None:
     def smeg_error(request: Request, error: SmegError) -> Response:
         problem = error.problem
         status = http_status(error.problem)
-        if request.url.path.startswith(f"{V1_PREFIX}/"):  # The errors of this older API are plain strings.
+        if request.url.path.startswith(f"{V1_PREFIX}/"):  # The errors of the predecessor's API are plain strings.
             text = str(Problem(**problem_fields(problem)))
             return json_response({"error": text}, 400 if problem.code == "no-token" else status)
         return error_response(status, problem)

@@ -79,7 +79,7 @@ def _for_client(checked: CheckedRules, request: Request) -> CheckedForClient:
     port = request.scope["server"][1]
     message = f"the rules would block this browser or script: they deny {client} access to TCP port {port}"
     lockout = Lockout(client=client, port=port, message=message)
-    return {**checked, "lockout": lockout if checked.get("ends_connection") else None}
+    return {**checked, "lockout": lockout if checked["ends_connection"] else None}
 
 
 Word = Annotated[str, Constraints(low=1, high=256)]

@@ -78,4 +78,4 @@ def disable_mesh_ipv4(daemon: Daemon, arguments: InMesh) -> ChangedShares:
 
 
 def _with_share_list(daemon: Daemon, result: Changed) -> ChangedShares:
-    return {**daemon.ask(SHARES({})), "changed": result.get("changed", True)}
+    return {**daemon.ask(SHARES({})), "changed": result["changed"]}

@@ -28,10 +28,7 @@ def confirm_id_prefix(
     try:
         match = (daemon or settings).ask(IDENTIFY({"mesh": mesh, "node": text, "devices": devices}))["by_prefix"]
     except LocalError as error:
-        if error.problem.code == "unknown-command":
-            question = f"smeg-node is too old to say whether {text!r} is a name or an id prefix."
-            confirm(f"{question} {action.format('that member')}?", abort=True)
-        elif error.problem.code not in ("unknown-node", "ambiguous-node", "bad-argument"):
+        if error.problem.code not in ("unknown-node", "ambiguous-node", "bad-argument"):
             raise
         # The calling command reports an unknown or ambiguous node itself.
         return text

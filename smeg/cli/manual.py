@@ -17,39 +17,6 @@ from smeg.cli.program import with_settings
 from smeg.cli.sections import first_sentence, subcommands
 from smeg.cli.settings import CliSettings
 
-_FORMER_NAMES = {
-    "acls": "restrict-access rules",
-    "admins": "back-up second-admin",
-    "api": "python-api",
-    "architecture": "actors host-setup lifecycle",
-    "bridges": "bridge-meshes",
-    "commands": "command-line",
-    "comparison": "predecessor",
-    "concepts": "glossary ideas",
-    "dns": "containers given-names name-a-service office-names pi-hole",
-    "docker": "image unprivileged-container",
-    "exit-nodes": "exits use-an-exit",
-    "faq": "can-it",
-    "firewall": "hooks host rights",
-    "fleets": "join-a-fleet",
-    "formats": "codes tokens",
-    "https": "publish-a-service",
-    "index": "recipes",
-    "install": "installing start-at-boot uninstall",
-    "limits": "tried",
-    "members": "add-a-machine add-over-ssh adding remove-a-machine replace-a-key",
-    "nat-traversal": "behind-nat connections roles web-ports",
-    "phones": "add-a-phone static-clients",
-    "protocol": "addresses liveness membership routing",
-    "scenarios": "simulator",
-    "state-folder": "state-files",
-    "subnet-routers": "share-a-network shares",
-    "testing": "releasing soak test-kernel test-machines",
-    "troubleshooting": "logs",
-    "upgrade": "compatibility older-releases upgrade-a-mesh upgrading",
-    "web-ui": "web-page",
-}
-"""For each documentation page, the names of the older pages that it replaced. They still work as aliases."""
 _PROGRAM = "smeg-cli"
 _SHARED_OPTIONS = ("socket", "json", "format", "timeout", "help")
 _FILES = (
@@ -121,7 +88,6 @@ def _own_options(command: click.Command) -> list[click.Parameter]:
 
 def _documentation(page: str) -> str:
     pages = _pages()
-    page = next((current for current, former in _FORMER_NAMES.items() if page in former.split()), page)
     if page not in pages:
         raise click.BadParameter(f"there is no page {page!r}; the pages are {', '.join(sorted(pages))}")
     return pages[page].read_text(encoding="utf-8")

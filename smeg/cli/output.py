@@ -1,7 +1,7 @@
 """Presents the daemon's responses: messages and prompts, then values as text, then `label: value` lists and tables.
 
 Tables are plain aligned columns. Only a table that is too wide for the terminal is drawn by rich, which is slow to
-import. A missing value is shown as `-`, because the daemon may run another release.
+import. A missing value is shown as `-`.
 
 Text from other nodes, such as their names, is printed with control characters escaped. Otherwise a member could inject
 escape sequences into the terminals of others.
@@ -37,7 +37,7 @@ _PIPED_LABELS = {
     "points to": "leads to",
     "path mtu": "largest packet",
 }
-"""Outside a terminal, `show` and `why` keep the labels of release 1.5, because scripts may parse them."""
+"""Outside a terminal, `show` and `why` use these labels, because scripts rely on them."""
 _STATE_COLOURS: Mapping[str, str] = {
     **dict.fromkeys(("online", "active", "healthy", "chosen"), "green"),
     **dict.fromkeys(("daemon-down", "never-connected", "waiting", "quarantined"), "yellow"),
@@ -105,7 +105,7 @@ def short_id(row: Row, name: str) -> str:
 
 
 def name_and_id(name: object, node: object, is_device: bool = False) -> str:
-    """Format `name (id)`. For a device, `node` is the id of its peer. An older daemon may send no id."""
+    """Format `name (id)`. For a device, `node` is the id of its peer. Either may be unknown."""
     row = {"name": name, "node": node}
     if not name:
         return short_id(row, "node")

@@ -126,7 +126,7 @@ def _member_names(context: click.Context) -> list[str]:
 
 
 def _device_names(context: click.Context) -> list[str]:
-    return [device["name"] for response in _member_lists(context) for device in response.get("statics", ())]
+    return [device["name"] for response in _member_lists(context) for device in response["statics"]]
 
 
 def _token_ids(context: click.Context) -> list[str]:
@@ -222,7 +222,7 @@ class MeshArgument(click.Argument):
 
 
 def _names_mesh(word: str, mesh: MeshRow) -> bool:
-    is_id_prefix = len(word) >= _MIN_ID_PREFIX and mesh.get("id", "").startswith(word)
+    is_id_prefix = len(word) >= _MIN_ID_PREFIX and mesh["id"].startswith(word)
     return word == mesh["name"] or is_id_prefix
 
 
@@ -247,15 +247,15 @@ def mesh_argument(command: _F) -> _F:
 
 def only_mesh(daemon: DaemonClient) -> str:
     """The name of this node's only mesh. Raises `UsageError`, `LocalError`."""
-    meshes = daemon.ask(LIST_MESHES({})).get("meshes", [])
-    names = [str(mesh.get("name")) for mesh in meshes]
+    meshes = daemon.ask(LIST_MESHES({}))["meshes"]
+    names = [mesh["name"] for mesh in meshes]
     if len(names) == 1:
         return names[0]
     if names:
         choices = []
         for name, mesh in zip(names, meshes, strict=True):
             # Meshes with the same name are distinguished by their ids.
-            short_id = str(mesh.get("id"))[:SHORT_ID_LENGTH]
+            short_id = mesh["id"][:SHORT_ID_LENGTH]
             choices.append(name if names.count(name) == 1 else f"{name} ({short_id})")
         raise click.UsageError(f"this node is in {len(names)} meshes; choose one of {', '.join(sorted(choices))}")
 
@@ -268,6 +268,6 @@ def only_mesh(daemon: DaemonClient) -> str:
 
 def eviction_message(daemon: DaemonClient) -> str | None:
     """The message of `status` if this node was evicted or replaced by another machine, and has not joined again."""
-    problems = daemon.ask(STATUS({})).get("problems", [])
+    problems = daemon.ask(STATUS({}))["problems"]
     codes = (EVICTED.code, REPLACED_BY_RESTORE.code)
-    return next((str(each.get("message")) for each in problems if each.get("code") in codes), None)
+    return next((each["message"] for each in problems if each["code"] in codes), None)

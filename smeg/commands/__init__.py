@@ -11,6 +11,6 @@ For example, `smeg-cli put-alias web` uses `PUT_ALIAS` in `profile.py`:
 
 With `http`, a command is also a REST operation, and the docstrings of its fields become the OpenAPI descriptions.
 
-Requests and responses are `TypedDict`s, so unknown fields pass through, and smeg-cli loads no library for them. The
-types describe the daemon of this release: use `get` for a field that an older daemon may omit.
+Requests and responses are `TypedDict`s, so unknown fields pass through, and smeg-cli loads no library for them. A
+required field is always there, so read it without `get`.
 """

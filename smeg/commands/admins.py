@@ -67,7 +67,7 @@ class RemoveAdminRequest(InMesh):
 
 
 DeviceAction = Literal["given-key", "perhaps-given-key", "enabled"]
-"""A peer with 1.8.0 does not record who has made a key, so for its devices that is only suspected."""
+"""A stored device may not say who has made its key. Then that is only suspected."""
 
 
 class KeptOut(TypedDict):
@@ -157,7 +157,7 @@ class NodePermissions(NodeName, MemberPermissions, Changed):
     ends: int | None
     """When the access ends, in seconds since 1970. It is null if the access is permanent."""
     warnings: list[ProblemRow]
-    """The reasons why the change may not bind everywhere, such as members with an older release."""
+    """The reasons why the change may not bind everywhere, such as members with an unsupported version."""
 
 
 GRANT = Command(

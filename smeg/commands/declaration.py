@@ -79,7 +79,7 @@ class Command(Generic[A, R]):
         self.complete = complete
 
     def __call__(self, arguments: A) -> Call[R]:
-        # Omit None, because older daemons reject null for some optional arguments.
+        # To the daemon, a null argument is the same as a missing one.
         non_null = {name: value for name, value in arguments.items() if value is not None}
         return Call(self.name, non_null, self.timeout_seconds, self.complete)
 

@@ -1,7 +1,7 @@
 """Declares the commands that manage devices: plain WireGuard clients, such as phones, that connect through one peer.
 
 A device's "file" is its wg-quick configuration for its first peer, the one that added it. A second file may connect to
-a backup peer (`spare`). "Static" is the older word for a device: `add-static` adds one without DNS names or its own
+a backup peer (`spare`). Some commands call a device "static": `add-static` adds one without DNS names or its own
 IPv4 address. A "range" is the mapped subnet (1:1 NAT) of a shared subnet.
 """
 
@@ -67,9 +67,7 @@ class AddedDevice(_ChangedDevice, DeviceAccess):
     """The endpoints of this node."""
     spare: NotRequired[BackupPeer]
     remarks: list[str]
-    """Always empty. The command line of release 1.3 reads this field."""
-    unseen_by: NotRequired[str]
-    """The members that are too old to see the device, as text."""
+    """Always empty."""
 
 
 ADD_STATIC = Command(
@@ -173,9 +171,9 @@ class PeerHost(TypedDict):  # The network settings of the peer's host.
     has_public_port: bool
     """Whether the key `publicEndpoint` has a port."""
     offers_exit: bool
-    public_dns: NotRequired[str]
-    """The server that resolves public names for remote devices. Empty if a device could not query it without a tunnel,
-    and absent before 1.8.0."""
+    public_dns: str
+    """The server that resolves public names for remote devices. Empty if a device could not query it without a
+    tunnel."""
 
 
 class PeerHostRequest(InMesh, _MayBeRemote):
@@ -205,7 +203,7 @@ class PreparedDevice(TypedDict):
     wireguard: NotRequired[str]
     """For a renewal: the device's current public WireGuard key."""
     guest: NotRequired[bool]
-    """For a renewal: whether this node knows that the device has the tag `guest`. Absent before 1.9.0."""
+    """For a renewal: whether this node knows that the device has the tag `guest`."""
     options: ChosenOptions
     """For a renewal: the options of the current file."""
     exit: bool

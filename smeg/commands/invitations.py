@@ -48,7 +48,7 @@ class InviteRequest(AdmissionArguments):
 class NewToken(Changed):
     token: str
     """The token. Keep it secret, because anyone who has it can join."""
-    id: NotRequired[str]
+    id: str
     """The id that `list-tokens` shows. It is not secret."""
     ends: NotRequired[int]
     """With `lasts`: when the access of the token's users ends, in seconds since 1970."""
@@ -80,7 +80,7 @@ class CodePeer(TypedDict):
     name: str
     """Empty if no peer is easier to reach than this node."""
     endpoints: list[str]
-    """The peer's gossip endpoints. Empty if all such peers are too old to serve codes."""
+    """The peer's gossip endpoints."""
 
 
 CODE_PEER = Command("code-peer", InMesh, CodePeer, "The peer that serves this node's join codes.", actor="mesh")

@@ -194,7 +194,7 @@ class DeviceRow(DnsName, Owned, Traffic):
     """`unreachable` if packets from this node do not reach the device's peer. Otherwise equal to `state`."""
     presence: Presence
     """`online` if the device is `connected`, `disabled` if it is disabled, and otherwise `offline`. `unknown` if this
-    node has not heard from the device's peer, or if that peer runs release 1.2 or older."""
+    node has not heard from the device's peer."""
     last_seen: int | None
     """When a device that is not online was last connected, in seconds since 1970. It is null if that is not known."""
     via: str
@@ -265,8 +265,8 @@ class MemberList(TypedDict):
 
 
 def _add_empty_tags(answer: MemberList) -> None:
-    """Add the field `tags`, which the daemon omits for untagged members to keep the released wire format."""
-    for row in answer.get("members", ()):
+    """Add the field `tags`, which the daemon omits for untagged members on the control socket."""
+    for row in answer["members"]:
         row.setdefault("tags", [])
 
 
@@ -344,7 +344,7 @@ class EvictionProgress(TypedDict):
     waiting: list[NodeName]  # Online members that have not confirmed yet.
     unreached: list[NodeName]  # Members that this node cannot reach.
     unknown: list[NodeName]
-    """The members whose release cannot report whether they still have the tunnel."""
+    """Always empty."""
 
 
 EVICTION_PROGRESS = Command(
@@ -370,7 +370,7 @@ class Forgotten(Changed):
     admins: list[NodeName]
     """Offline members that stay, because they are admins."""
     older: list[NodeName]
-    """The members with an older release. They list the forgotten members as offline until they are upgraded."""
+    """Always empty."""
     warnings: list[ProblemRow]
     """The access rules, tags and DNS records that refer to a removed member, with the commands that update them."""
 
@@ -399,7 +399,7 @@ class Rotated(Changed):
     signer: str
     """The name of the admin that signs the new key."""
     only_new: list[str]
-    """The members with an older release, which reach this node only at its new address."""
+    """Always empty."""
     already: NotRequired[bool]  # An earlier request has already started this key rotation.
 
 

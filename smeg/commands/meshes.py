@@ -201,7 +201,7 @@ class PortTest(TypedDict):
 class PortTests(TypedDict):
     tests: list[PortTest]
     silent: list[str]  # The members that did not respond to the dial-back request.
-    too_old: list[str]  # The peers whose release cannot dial back.
+    too_old: list[str]  # Always empty.
 
 
 TEST_PORTS = Command(

@@ -52,10 +52,10 @@ class NameList(TypedDict):
     undecided: list[str]  # The short form of wiki.home.smeg is wiki. It waits for a check for conflicts.
     """The names that may still get a short form on this host."""
     older_members: list[str]
-    """Members with a release that does not know these names."""
+    """Always empty."""
     notes: list[ProblemRow]
     warnings: list[str]
-    """Says how members of an older release treat the forwarded domains differently."""
+    """Always empty."""
 
 
 LIST_NAMES = Command(

@@ -118,7 +118,7 @@ class CheckedRules(TypedDict):
     guest_changes: list[RulesChange]
     """The access that guests would gain by `all`, by an omitted `from`, or for lack of rules."""
     older: list[NodeName]
-    """If the rules use `non-guests`: the members that are too old for it. `mistakes` then has a line about them."""
+    """Always empty."""
     replaces_non_guests: NotRequired[bool]
     """Whether the current rules use `non-guests`."""
 

@@ -23,7 +23,7 @@ _SCALARS = frozenset(
 
 
 class _Loader(yaml.SafeLoader):
-    """Accepts the placeholders that `smeg.text_decoding.decode` leaves for undecodable bytes, as in old comments."""
+    """Accepts the placeholders that `smeg.text_decoding.decode` leaves for undecodable bytes, as in comments."""
 
     def check_printable(self, data: str) -> None:
         super().check_printable(UNDECODED.sub("?", data))

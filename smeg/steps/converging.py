@@ -16,7 +16,7 @@ class ConvergenceCheck:
 
     def record_response(self, response: Convergence) -> bool:
         """Count a response. Returns True once `STABLE_RESPONSES` in a row report convergence on the same digest."""
-        equal_before = self._stable_count if response.get("digest") == self._digest else 0
-        self._stable_count = equal_before + 1 if response.get("converged") is True else 0
-        self._digest = response.get("digest")
+        equal_before = self._stable_count if response["digest"] == self._digest else 0
+        self._stable_count = equal_before + 1 if response["converged"] else 0
+        self._digest = response["digest"]
         return self._stable_count >= STABLE_RESPONSES

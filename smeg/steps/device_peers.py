@@ -8,7 +8,7 @@ from typing import NamedTuple, cast
 
 from smeg.commands.declaration import Ask, Call, R
 from smeg.commands.devices import ASK_PEER, DEVICE_HOST, DEVICE_PEERS, DevicePeersRequest
-from smeg.errors import LocalError, RemoteError, suppress_codes
+from smeg.errors import RemoteError, suppress_codes
 
 
 class DevicePeer(NamedTuple):
@@ -40,12 +40,7 @@ class DevicePeer(NamedTuple):
 
 def choose_peer(ask: Ask, request: DevicePeersRequest, needs_exit: bool = False) -> DevicePeer:
     """The peer for a new device. If all candidates are unfit, it is the last one, whose refusal says why."""
-    try:
-        *preferred, last = ask(DEVICE_PEERS(request))["peers"] or [""]
-    except LocalError as error:
-        if error.problem.code != "unknown-command" or request.get("peer"):
-            raise
-        return DevicePeer(ask)  # The daemon is older.
+    *preferred, last = ask(DEVICE_PEERS(request))["peers"] or [""]
     for peer in (DevicePeer(ask, node) for node in preferred):
         with suppress_codes("remote-devices-off", "peer-offline", "peer-unanswered"):
             if peer.ask(DEVICE_HOST({"mesh": request["mesh"]}))["offers_exit"] or not needs_exit:

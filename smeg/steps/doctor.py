@@ -74,7 +74,7 @@ def commands_to_open_ports(ask: Ask, invitation_port: int = 0) -> list[str]:
 def lan_only_hint(ask: Ask, mesh: str, name: str, others_exist: bool) -> str:
     """A warning with advice if the mesh works only within one LAN. Empty otherwise, and also if `others_exist` but the
     daemon does not know those members yet."""
-    members = ask(MEMBERS({"mesh": mesh})).get("members", [])
+    members = ask(MEMBERS({"mesh": mesh}))["members"]
     if others_exist and len(members) < 2:
         return ""
     return "; ".join(lan_only_warning(name, members, config_or_defaults()) or ())
@@ -83,7 +83,7 @@ def lan_only_hint(ask: Ask, mesh: str, name: str, others_exist: bool) -> str:
 def _gather_facts(ask: Ask, config: Config, invitation_port: int = 0) -> Facts:
     try:
         status = ask(STATUS({"mesh": None}))
-        member_lists = [ask(MEMBERS({"mesh": mesh.get("id", "")})) for mesh in status.get("meshes", [])]
+        member_lists = [ask(MEMBERS({"mesh": mesh["id"]})) for mesh in status["meshes"]]
     except SmegError as error:
         facts = collect_facts(config, daemon=None, daemon_error=error.problem, names=[])
     else:
@@ -121,50 +121,48 @@ def _run_port_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshPortTest,
 def _test_port(ask: Ask, mesh: str, interface: str, port: int) -> MeshPortTest:
     try:
         response = ask(TEST_PORTS({"mesh": mesh}))
-    except SmegError:  # The daemon is still starting, or is of an older release.
+    except SmegError:  # The daemon is still starting.
         return MeshPortTest(interface, port)
-    unresponsive = tuple(response.get("silent", ()))
-    too_old = tuple(response.get("too_old", ()))
-    return MeshPortTest(interface, port, tuple(response.get("tests", ())), unresponsive, too_old)
+    return MeshPortTest(interface, port, tuple(response["tests"]), tuple(response["silent"]))
 
 
 def _endpoint_hosts(member_lists: list[MemberList]) -> list[str]:
     """The host names and IPv4 addresses in the members' endpoints."""
-    members = (row for each in member_lists for row in each.get("members", []))
-    hosts = (endpoint.rpartition(":")[0] for row in members for endpoint in row.get("endpoints", ()))
+    members = (row for each in member_lists for row in each["members"])
+    hosts = (endpoint.rpartition(":")[0] for row in members for endpoint in row["endpoints"])
     return [host for host in hosts if host and not host.startswith("[")]
 
 
 def _daemon_facts(config: Config, status: Status, member_lists: list[MemberList]) -> DaemonFacts:
-    meshes = status.get("meshes", [])
-    by_mesh = [(mesh, each.get("members", [])) for mesh, each in zip(meshes, member_lists, strict=True)]
-    problems = status.get("problems", ())
-    hints_by_code = {each.get("code"): each["hint"] for each in problems}
+    meshes = status["meshes"]
+    by_mesh = [(mesh, each["members"]) for mesh, each in zip(meshes, member_lists, strict=True)]
+    problems = status["problems"]
+    hints_by_code = {each["code"]: each["hint"] for each in problems}
 
     dns = status.get("names")
     dns_addresses = tuple(dns["served"]) if dns else ()
-    zones = dns.get("zones", []) if dns else []
+    zones = dns["zones"] if dns else []
 
-    other_members = (row for _, rows in by_mesh for row in rows if not row.get("self"))
-    member_ports = {endpoint.rpartition(":")[2] for row in other_members for endpoint in row.get("endpoints", ())}
-    lan_only = (lan_only_warning(str(mesh.get("name")), rows, config) for mesh, rows in by_mesh)
+    other_members = (row for _, rows in by_mesh for row in rows if not row["self"])
+    member_ports = {endpoint.rpartition(":")[2] for row in other_members for endpoint in row["endpoints"]}
+    lan_only = (lan_only_warning(mesh["name"], rows, config) for mesh, rows in by_mesh)
     wireguard_versions = (mesh.get("wireguard_version") for mesh in meshes)
-    own_wireguard_ports = (mesh.get("port") for mesh in meshes)
+    own_wireguard_ports = (mesh["port"] for mesh in meshes)
 
     return DaemonFacts(
-        version=str(status.get("version", "")),
-        gossip_port=status["gossip"]["port"] if "gossip" in status else 0,
+        version=status["version"],
+        gossip_port=status["gossip"]["port"],
         problems=tuple((each["message"], each["hint"]) for each in problems),
-        notes=tuple((each["message"], each["hint"]) for each in status.get("notes", ())),
-        backends=frozenset(str(mesh["backend"]) for mesh in meshes if mesh.get("backend")),
+        notes=tuple((each["message"], each["hint"]) for each in status["notes"]),
+        backends=frozenset(str(mesh["backend"]) for mesh in meshes if mesh["backend"]),
         dns_addresses=dns_addresses,
-        tunnels=tuple((str(mesh.get("interface")), mesh.get("port") or 0) for mesh in meshes),
-        is_client=bool(meshes) and all(mesh.get("role") == "client" for mesh in meshes),
+        tunnels=tuple((mesh["interface"], mesh["port"] or 0) for mesh in meshes),
+        is_client=bool(meshes) and all(mesh["role"] == "client" for mesh in meshes),
         has_public_peers=all(any(map(_is_other_public_peer, rows)) for _, rows in by_mesh),
         has_devices=any(map(_has_own_devices, member_lists)),
         member_ports=tuple(sorted(int(port) for port in member_ports if port.isdecimal())),
         zone=zones[0] if dns_addresses and zones else "",
-        meshes={str(mesh.get("interface")): str(mesh.get("id", "")) for mesh in meshes},
+        meshes={mesh["interface"]: mesh["id"] for mesh in meshes},
         privileges=status.get("rights"),
         wireguard_versions=tuple(str(version) for version in wireguard_versions if version),
         lan_only_warnings=tuple(filter(None, lan_only)),
@@ -174,13 +172,13 @@ def _daemon_facts(config: Config, status: Status, member_lists: list[MemberList]
 
 
 def _is_other_public_peer(member: MemberRow) -> bool:
-    hosts = (parse_endpoint(endpoint).host for endpoint in member.get("endpoints", ()))
-    is_live_peer = member.get("role") == "peer" and member.get("state") == "alive"
-    return is_live_peer and not member.get("self") and any(map(may_be_public_ipv4, hosts))
+    hosts = (parse_endpoint(endpoint).host for endpoint in member["endpoints"])
+    is_live_peer = member["role"] == "peer" and member["state"] == "alive"
+    return is_live_peer and not member["self"] and any(map(may_be_public_ipv4, hosts))
 
 
 def _has_own_devices(member_list: MemberList) -> bool:
     """Whether this node is the current, primary or backup ("spare") peer of a device ("static")."""
-    own = {member.get("name") for member in member_list.get("members", []) if member.get("self")}
-    peers = (device.get(field) for device in member_list.get("statics", []) for field in ("via", "first_peer", "spare"))
+    own = {member["name"] for member in member_list["members"] if member["self"]}
+    peers = (device.get(field) for device in member_list["statics"] for field in ("via", "first_peer", "spare"))
     return not own.isdisjoint(peers)

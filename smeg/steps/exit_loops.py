@@ -15,7 +15,7 @@ from smeg.errors import LocalError
 def check_no_loop(exit_list: ExitList, own_id: str, first_hops: Iterable[str], hint: str) -> None:
     """Search breadth-first from the exit nodes with the ids in `first_hops`, and raise `LocalError` if their traffic
     leads back to the node `own_id`. Exit nodes count even while they are *withheld*: not advertised after a fault."""
-    rows: list[ExitRow | WithheldExit] = [*exit_list["exits"], *exit_list.get("withheld", ())]
+    rows: list[ExitRow | WithheldExit] = [*exit_list["exits"], *exit_list["withheld"]]
     names = {row["node"]: row["name"] for row in rows}
 
     paths = deque([node] for node in dict.fromkeys(first_hops) if node != own_id)
@@ -25,7 +25,7 @@ def check_no_loop(exit_list: ExitList, own_id: str, first_hops: Iterable[str], h
         next_exits: list[str] = []
         for row in rows:
             if row["node"] == path[-1]:
-                next_exits += row.get("uses", ())
+                next_exits += row["uses"]
         if own_id in next_exits:
             chain = ", which uses ".join([*(names[node] for node in path), "this host"])
             raise LocalError("exit-loop", f"that would be a loop: this host would use {chain}", hint)

@@ -65,15 +65,11 @@ def use_exit(
     require_kernel(ask, "using an exit node")
     chosen = _matching_exits(exit_list, node)
 
-    ipv6_only = " and ".join(str(row["name"]) for row in chosen if not row.get("ipv4"))
+    ipv6_only = " and ".join(row["name"] for row in chosen if not row["ipv4"])
     if ipv6_only and not or_direct:
         hint = "run `smeg-cli exit offer` there; or add --or-direct to let IPv4 bypass the exit node"
         raise LocalError("exit-ipv6-only", f"{ipv6_only} would carry only IPv6", hint)
-    if local_names:
-        _check_daemon_supports(exit_list, "--local-names")
-    if exceptions:
-        _check_daemon_supports(exit_list, "--except", field="exceptions")
-    if exit_list.get("offers"):
+    if exit_list["offers"]:
         hint = "choose an exit node that does not route through this host, or run `smeg-cli exit offer --stop` first"
         check_no_loop(exit_list, str(ask(STATUS({}))["node"]), [row["node"] for row in chosen], hint)
 
@@ -93,11 +89,11 @@ def use_exit(
         "or_direct": or_direct,
         "local_names": local_names,
         "exceptions": in_force,
-        "removed_exceptions": [each for each in exit_list.get("exceptions", ()) if each not in in_force],
+        "removed_exceptions": [each for each in exit_list["exceptions"] if each not in in_force],
         "works": test["works"],
-        "problem": test.get("problem"),
-        "notes": test.get("notes", []),
-        "changed": saved.get("changed", True),
+        "problem": test["problem"],
+        "notes": test["notes"],
+        "changed": saved["changed"],
     }
 
 
@@ -108,21 +104,12 @@ def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
         try:
             result = ask(EXIT_CHECK({}))
         except LocalError as error:
-            if error.problem.code == "unknown-command":
-                break  # A daemon of version 1.2 has no such check.
             if error.problem.code != "timeout":
                 raise
             result = {"works": False, "problem": problem_row(_CHECK_TIMED_OUT), "notes": []}
         if result["works"] is not False or result.get("lasting"):  # `lasting`: the failure is permanent.
             break
     return result
-
-
-def _check_daemon_supports(exit_list: ExitList, option: str, field: str = "paused_until") -> None:
-    """Raises `LocalError` for a daemon that would ignore the option. Its answer lacks `field`, which came with it."""
-    if field not in exit_list:
-        message = f"the running smeg-node is too old for {option}"
-        raise LocalError("daemon-outdated", message, "run `smeg-cli service restart`")
 
 
 def _matching_exits(exit_list: ExitList, node: str | None) -> list[ExitRow]:
@@ -144,14 +131,13 @@ def _matching_exits(exit_list: ExitList, node: str | None) -> list[ExitRow]:
 
 def _exit_ids_named(exit_list: ExitList, text: str) -> list[str]:
     """The ids of the exit nodes that match a name or id, including withheld ones."""
-    rows: list[Advertiser] = [*exit_list["exits"], *exit_list.get("withheld", ())]
+    rows: list[Advertiser] = [*exit_list["exits"], *exit_list["withheld"]]
     return NameResolver(Candidate(row["node"], id=row["node"], names=(row["name"],)) for row in rows).meanings(text)
 
 
 def pause_exit(ask: Ask, seconds: int) -> ExitList:
     """Bypass the exit node for `seconds`. Returns the new response to `exits`. Raises `LocalError`."""
     exit_list = ask(EXITS({}))
-    _check_daemon_supports(exit_list, "--for")
     if not exit_list["uses"] and not exit_list["paused_until"]:
         message = "this host uses no exit node, so there is nothing to pause"
         raise LocalError("no-exit-used", message, "to use one, run `smeg-cli exit use`")
@@ -169,13 +155,13 @@ def advertise_exit(ask: Ask) -> bool:
     require_kernel(ask, "an exit node")
     node = str(ask(STATUS({}))["node"])
     hint = "run `smeg-cli exit off` here or on one of these first"
-    check_no_loop(exit_list, node, exit_list.get("uses_exits", ()), hint)
+    check_no_loop(exit_list, node, exit_list["uses_exits"], hint)
 
     grant_results = [try_grant(ask, mesh["id"], node, exit_=True) for mesh in meshes if not mesh["may_offer"]]
     if not any(grant_results) and not any(mesh["may_offer"] for mesh in meshes):
         hint = grant_hint(ask, meshes[0]["id"], meshes[0]["name"], node, "--exit")
         raise LocalError("exit-not-allowed", "this node may not be an exit node yet", hint)
-    return ask(EXIT_OFFER({"offer": True})).get("changed", True) or any(grant_results)
+    return ask(EXIT_OFFER({"offer": True}))["changed"] or any(grant_results)
 
 
 def check_not_withheld(exit_list: ExitList, node: str | None) -> None:
@@ -187,7 +173,7 @@ def check_not_withheld(exit_list: ExitList, node: str | None) -> None:
 
     if any(matches(row) for row in exit_list["exits"]):
         return
-    for row in exit_list.get("withheld", ()):
+    for row in exit_list["withheld"]:
         if row["state"] != "self" and matches(row):
             hint = f"run `smeg-cli status` on {row['name']}, and this command again when that is fixed"
             raise LocalError("no-exit", f"{row['name']} is not available as an exit node: {row['reason']}", hint)

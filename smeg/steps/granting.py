@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 
 from smeg.answers.shared.wording import with_admin_names
@@ -28,17 +28,7 @@ def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit
 
 
 def change_permissions(ask: Ask, request: GrantRequest) -> NodePermissions:
-    result = ask(GRANT(request))
-    if request.get("lasts") or request.get("never_expires"):
-        check_end_was_set(result)
-    return result
-
-
-def check_end_was_set(response: Mapping[str, object]) -> None:
-    """Raise `LocalError` if the response is from a daemon of release 1.6 or older, which ignores `lasts`."""
-    if "ends" not in response:
-        message = "the running smeg-node is too old for --lasts, so no expiry was set"
-        raise LocalError("old-version", message, "upgrade and restart smeg-node, then run this again")
+    return ask(GRANT(request))
 
 
 def grant_hint(ask: Ask, mesh: str, mesh_name: str, node: str, options: str) -> str:
@@ -60,8 +50,8 @@ def name_for_command(ask: Ask, mesh: str, node: str) -> str:
 def hint_with_admins(ask: Ask, mesh: str, hint: str) -> str:
     """Insert the names of the mesh's admins into a hint, if the daemon reports them."""
     with suppress(SmegError):
-        if rows := ask(STATUS({"mesh": mesh})).get("meshes"):
-            return with_admin_names(hint, rows[0].get("admins", ()))
+        if rows := ask(STATUS({"mesh": mesh}))["meshes"]:
+            return with_admin_names(hint, rows[0]["admins"])
     return hint
 
 
@@ -73,4 +63,4 @@ def not_an_admin(ask: Ask, mesh: MeshName) -> LocalError:
 
 
 def _is_inactive(ask: Ask, mesh: str) -> bool:
-    return any(row["id"] == mesh and row["state"] != "active" for row in ask(STATUS({})).get("meshes", ()))
+    return any(row["id"] == mesh and row["state"] != "active" for row in ask(STATUS({}))["meshes"])

@@ -42,14 +42,14 @@ class GraphFields(TypedDict):
 
 def fetch_graph(ask: Ask, meshes: Sequence[str]) -> Graph:
     """The graph of some meshes, or of all. Raises `SmegError`."""
-    all_ids = [str(mesh.get("id", "")) for mesh in ask(LIST_MESHES({})).get("meshes", [])]
+    all_ids = [mesh["id"] for mesh in ask(LIST_MESHES({}))["meshes"]]
     member_lists = [ask(MEMBERS({"mesh": name})) for name in meshes or all_ids]
     selected = [each["mesh"] for each in member_lists]
-    members = {str(each["mesh"].get("id", "")): each.get("members", []) for each in member_lists}
-    devices = [device for each in member_lists for device in each.get("statics", [])]
-    names = {mesh.get("name") for mesh in selected}
-    routes = ask(ROUTES({"mesh": None})).get("routes", [])
-    return graph_of(selected, members, [row for row in routes if row.get("mesh") in names], devices)
+    members = {each["mesh"]["id"]: each["members"] for each in member_lists}
+    devices = [device for each in member_lists for device in each["statics"]]
+    names = {mesh["name"] for mesh in selected}
+    routes = ask(ROUTES({"mesh": None}))["routes"]
+    return graph_of(selected, members, [row for row in routes if row["mesh"] in names], devices)
 
 
 def graph_fields(graph: Graph) -> GraphFields:

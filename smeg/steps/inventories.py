@@ -91,7 +91,7 @@ def _hosts(ask: Ask, mesh: str) -> tuple[str, dict[str, MemberRow]]:
 
 
 def _tags(row: MemberRow) -> list[str]:
-    return sorted({label_or_text(tag) for tag in row.get("tags", []) if is_label(tag)})
+    return sorted({label_or_text(tag) for tag in row["tags"] if is_label(tag)})
 
 
 def _port_of(row: MemberRow, service: str) -> int | None:

@@ -34,14 +34,14 @@ def enable_ipv4(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
     if not any(each["id"] in allowed_in for each in ask(STATUS({"mesh": mesh}))["meshes"]):
         hint = hint_with_admins(ask, mesh, "run `smeg-cli ipv4 on` on an admin's machine")
         raise LocalError("ipv4-not-allowed", "this node may not give all members IPv4 addresses", hint)
-    return {"range": "", "changed": ask(IPV4({"on": True})).get("changed", True)}
+    return {"range": "", "changed": ask(IPV4({"on": True}))["changed"]}
 
 
 def disable_ipv4(ask: Ask, mesh: str) -> SignedIpv4Network:
     """Undo `enable_ipv4`. The result is as in `sign_ipv4_network`. Raises `LocalError`."""
     signed = sign_ipv4_network(ask, mesh, NO_IPV4)
     withdrawal = ask(IPV4({"on": False}))
-    return {**signed, "changed": withdrawal.get("changed", True) or signed["changed"]}
+    return {**signed, "changed": withdrawal["changed"] or signed["changed"]}
 
 
 def sign_ipv4_network(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
@@ -50,7 +50,7 @@ def sign_ipv4_network(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
     tolerated = ["not-an-admin"] if network in (_CURRENT_NETWORK, NO_IPV4) else []
     with suppress_codes(*tolerated):
         signed = ask(SET_IPV4({"mesh": mesh, "range": network}))
-        return {"range": signed["range"], "changed": signed.get("changed", True)}
+        return {"range": signed["range"], "changed": signed["changed"]}
     return {"range": "", "changed": False}
 
 
@@ -62,7 +62,7 @@ def own_ipv4(ask: Ask, membership: JoinedMesh) -> str | None:
     seconds = 0.0 if membership.get("already") else _FIRST_ADDRESS_SECONDS
     with suppress(SmegError):
         for _ in poll_for(seconds):
-            for row in ask(LIST_MESHES({})).get("meshes", []):
-                if row["id"] == membership["mesh"]["id"] and row.get("ipv4"):
+            for row in ask(LIST_MESHES({}))["meshes"]:
+                if row["id"] == membership["mesh"]["id"] and row["ipv4"]:
                     return row["ipv4"]
     return None

@@ -1,5 +1,5 @@
 """Creates the kind of join code that works for this admin: a short one that it serves itself, or else a long one that a
-publicly reachable peer serves. If all such peers are too old for that, a token stands in.
+publicly reachable peer serves.
 
 For a long code, the peer holds a *box*: an invitation token, encrypted with the words of the code."""
 
@@ -16,7 +16,7 @@ from smeg.documents.keys import base64
 from smeg.edges.gossip.long_code_client import fetch_boxes
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.underlay.http_proxy import find_proxy
-from smeg.errors import LocalError, suppress_codes
+from smeg.errors import LocalError
 from smeg.local.codes.code_boxes import seal_box
 from smeg.local.codes.short_codes import Code, LongCode, easiest_endpoint, lan_endpoint, new_long_code
 from smeg.steps.configuring import config_or_defaults
@@ -28,8 +28,7 @@ _GOSSIP_SECONDS = 20.0
 
 
 class JoinCode(NamedTuple):
-    code: Code | str
-    """A code, or a token. `smeg-cli up` takes either."""
+    code: Code
     created: NewToken
     note: str
     """Advice on using it; may be empty."""
@@ -37,31 +36,21 @@ class JoinCode(NamedTuple):
     @property
     def local_port(self) -> int:
         """The TCP port on which this host serves the code, or 0."""
-        if isinstance(self.code, LongCode | str):
+        if isinstance(self.code, LongCode):
             return 0
         endpoint = self.code.lan or self.code.endpoint
         return endpoint.port
 
 
-def new_join_code(
-    ask: Ask, permissions: AdmissionArguments, control_socket: Path | None, may_be_token: bool = True
-) -> JoinCode:
+def new_join_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path | None) -> JoinCode:
     """A code for one machine and ten minutes. Raises `LocalError`."""
-    peer = CodePeer(name="", endpoints=[])
-    with suppress_codes("unknown-command"):  # The daemon is older.
-        peer = ask(CODE_PEER({"mesh": permissions["mesh"]}))
+    peer = ask(CODE_PEER({"mesh": permissions["mesh"]}))
     code = _code_at(peer)
-
-    can_fall_back_to_token = peer["name"] and may_be_token
-    if code is None and not can_fall_back_to_token:
+    if code is None:
         short, created = create_code(ask, permissions, control_socket)
         return JoinCode(short, created, private_address_note(ask, short))
 
     created = create_token(ask, {**permissions, "uses": 1, "expires": CODE_SECONDS})
-    if code is None:
-        note = f"this is a token, because {peer['name']} needs version 1.7.0 to serve codes for this machine"
-        return JoinCode(created["token"], created, note)
-
     try:
         box = seal_box(created["token"], code.words, os.urandom)
         ask(PUBLISH_CODE({"mesh": permissions["mesh"], "token": created["id"], "box": base64(box)}))

@@ -16,10 +16,10 @@ from smeg.errors import LocalError
 MAX_EXPRESSION_CHARACTERS = 4096
 _HINT = "see jmespath.org; `smeg-cli members MESH --json` shows the fields, e.g. [?state=='alive'].[name,address]"
 SMEGD_FIELDS: Mapping[str, Callable[[MemberRow], Any]] = {
-    "publicKey": lambda row: row.get("wireguard"),
-    "wgHost": lambda row: f"{row.get('address')}/128",
-    "wgEndpoint": lambda row: next(iter(row.get("endpoints") or []), None),
-    "type": lambda row: row.get("role"),
+    "publicKey": lambda row: row["wireguard"],
+    "wgHost": lambda row: f"{row['address']}/128",
+    "wgEndpoint": lambda row: next(iter(row["endpoints"]), None),
+    "type": lambda row: row["role"],
 }
 """The field names of smegd, the predecessor of smegmesh. Each is added only if the expression uses it."""
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import NEW_MESH, JoinedMesh
 from smeg.edges.netlink.host_routes import routed_ipv4
-from smeg.errors import suppress_codes
 from smeg.model.addressing.ipv4 import derived_network, free_mesh_network
 from smeg.steps.ipv4 import NO_IPV4, sign_ipv4_network
 
@@ -19,10 +18,7 @@ def create_mesh(ask: Ask, name: str, ipv4: str | None = None) -> JoinedMesh:
     if ipv4 == NO_IPV4:
         return created
     mesh_id = created["mesh"]["id"]
-    # A daemon of release 0.1 or 1.1 has no IPv4, but it has created the mesh.
-    tolerated = [] if ipv4 else ["unknown-command"]
-    with suppress_codes(*tolerated):
-        sign_ipv4_network(ask, mesh_id, ipv4 or _unused_network(mesh_id))
+    sign_ipv4_network(ask, mesh_id, ipv4 or _unused_network(mesh_id))
     return created
 
 

@@ -6,13 +6,13 @@ import time
 from collections import Counter, defaultdict
 from typing import TypedDict
 
+from smeg.commands.admins import GRANT
 from smeg.commands.declaration import Ask
 from smeg.commands.owners import OwnedMachine, OwnedRole, OwnedToken
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem
 from smeg.membership.inventory import State
 from smeg.model.settings.owners import SIGNED_IN, ordinary_tags
-from smeg.steps.granting import change_permissions
 from smeg.steps.owners import OwnerAccess, failure_row, list_owned
 
 
@@ -57,7 +57,7 @@ def list_people(ask: Ask, mesh: str) -> People:
     tokens: defaultdict[str, list[OwnedToken]] = defaultdict(list)
     roles: defaultdict[str, list[OwnedRole]] = defaultdict(list)
     names = {}
-    for role in listed.get("admin_roles", ()):
+    for role in listed["admin_roles"]:
         roles[role["owner_id"]].append(role)
         names[role["owner_id"]] = role["owner"]
     for token in listed["tokens"]:
@@ -83,7 +83,7 @@ def list_people(ask: Ask, mesh: str) -> People:
             "signs_in": id_.startswith(SIGNED_IN),
             "machines": machines[id_],
             "tokens": tokens[id_],
-            "tags": sorted({tag for each in held for tag in ordinary_tags(each.get("tags", ()))}),
+            "tags": sorted({tag for each in held for tag in ordinary_tags(each["tags"])}),
             "next_expiry": min((ends for ends in expiries if ends and ends > now), default=None),
             "admin_roles": roles[id_],
         }
@@ -114,7 +114,7 @@ def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int, *, from_
             result["unchanged"].append(machine)
             continue
         try:
-            granted = change_permissions(ask, {"mesh": mesh, "node": machine["id"], "lasts": seconds, "extend": True})
+            granted = ask(GRANT({"mesh": mesh, "node": machine["id"], "lasts": seconds, "extend": True}))
         except LocalError as error:
             result["failures"].append(failure_row(machine["name"], error))
         else:

@@ -51,20 +51,20 @@ def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeR
         return result
 
     trace = _trace(ask, connection["destination"])
-    # `interface` comes from a kernel route lookup. A daemon without interfaces, or an older one, omits it.
+    # `interface` comes from a kernel route lookup. A daemon without interfaces omits it.
     may_need_proxy = trace is not None and "interface" not in trace
     overlay = Overlay(ask if may_need_proxy else None)
     if trace is None or (may_need_proxy and not overlay.proxy_socket):
         return result
 
-    notes = [*result.get("notes", ())]
+    notes = [*result["notes"]]
     number = _single_tcp_port(port)
     if number is None:
         notes.append("nothing was sent, because only a single TCP port can be tested")
     elif not overlay.proxy_socket and not shares_namespace_with_daemon(ask(LIST_MESHES({}))["meshes"]):
         notes.append("nothing was sent, because smeg-cli sees no mesh interface")
     else:
-        addresses = trace.get("addresses") or [trace["destination"]]
+        addresses = trace["addresses"] or [trace["destination"]]
         with ThreadPoolExecutor() as pool:
             result["tried"] = list(pool.map(lambda address: _try_connect(overlay, address, number), addresses))
         # Trace again, because the attempts may have revealed that the tunnel is down.

@@ -5,14 +5,11 @@ from __future__ import annotations
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import REMOVAL_LOSSES, LossesRequest
 from smeg.commands.values import ProblemRow
-from smeg.errors import suppress_codes
 
 
 def removal_warnings(
     ask: Ask, mesh: str, node: str | None, with_guests: bool = False, undo: int | None = None
 ) -> list[ProblemRow]:
-    """The warnings about removing `node`, or this node if it is None. Empty if the daemon is too old to know."""
-    with suppress_codes("unknown-command"):
-        request = LossesRequest(mesh=mesh, node=node, undo=undo) if undo else LossesRequest(mesh=mesh, node=node)
-        return ask(REMOVAL_LOSSES({**request, "with_guests": True} if with_guests else request)).get("losses", [])
-    return []
+    """The warnings about removing `node`, or this node if it is None."""
+    request = LossesRequest(mesh=mesh, node=node, undo=undo) if undo else LossesRequest(mesh=mesh, node=node)
+    return ask(REMOVAL_LOSSES({**request, "with_guests": True} if with_guests else request))["losses"]

@@ -24,11 +24,11 @@ def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
     for _ in poll_for(LOAD_TIMEOUT_SECONDS):
         rules = ask(RULES({"mesh": mesh}))
         status = ask(STATUS({"mesh": mesh}))
-        if (rules.get("highest") or rules["version"]) < version:  # The highest signed version may not be in force.
+        if (rules["highest"] or rules["version"]) < version:  # The highest signed version may not be in force.
             continue
 
-        state = next((row["state"] for row in rules.get("members", []) if row["node"] == status["node"]), None)
-        failures = (row for row in status.get("problems", []) if row["code"] in _LOAD_FAILURE_CODES)
+        state = next((row["state"] for row in rules["members"] if row["node"] == status["node"]), None)
+        failures = (row for row in status["problems"] if row["code"] in _LOAD_FAILURE_CODES)
         problem = next((Problem(row["code"], row["message"], row["hint"]) for row in failures), None)
         if problem is None and (state == "enforced" or rules["text"] is None):  # No text: the mesh has no rules.
             return None

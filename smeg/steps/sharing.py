@@ -73,17 +73,17 @@ def share_network(
     existing = ask(SHARES({"networks": networks}))
     status = ask(STATUS({}))
     own_id = str(status["node"])
-    meshes = _exporting_meshes(existing["meshes"], net, both_ways=both_ways)
-    site_label = label_or_text(site or str(status["name"]))
+    meshes = _exporting_meshes(existing["meshes"], net)
+    site_label = label_or_text(site or status["name"])
     _check_no_conflict(existing["shares"], own_id, net, mapped_subnet, site_label, is_site_explicit=site is not None)
     if ip_network(net).version == 4:  # IPv6 subnets have no site.
-        _check_is_no_service(existing.get("service_addresses", ()), meshes, site_label)
+        _check_is_no_service(existing["service_addresses"], meshes, site_label)
 
     mesh_names = {mesh["name"] for mesh in meshes}
     in_meshes = [row for row in existing["shares"] if row["mesh"] in mesh_names]
     other_rows = [row for row in in_meshes if row["node"] != own_id]
     own_rows = [row for row in in_meshes if row["node"] == own_id and row["network"] == net]
-    routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status.get("meshes", ())) else []
+    routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status["meshes"]) else []
     warnings = share_warnings(networks, site_label, other_rows, routes)
     is_new = not any(row["site"] == site_label or not row["site"] for row in own_rows)  # IPv6 subnets have no site.
     warn(warnings, is_new)
@@ -92,7 +92,7 @@ def share_network(
     permitted = _obtain_permission(ask, meshes, own_id, networks)
     is_newly_permitted = any(not mesh["may_share"] for mesh in permitted)
     request = ShareRequest(network=net, site=site_label, translated=translate, range=mapped_subnet, both_ways=both_ways)
-    changed = ask(SHARE(request)).get("changed", True) or is_newly_permitted
+    changed = ask(SHARE(request))["changed"] or is_newly_permitted
 
     published, withheld = _await_rows(ask, _expected_fields(request, own_id), len(permitted))
     problems = _why_unpublished(ask, net, withheld) if len(published) < len(permitted) else []
@@ -132,14 +132,11 @@ def _check_is_no_service(services: Sequence[ServiceAddressRow], meshes: Sequence
             raise LocalError("name-taken", message, "choose another site with --site")
 
 
-def _exporting_meshes(meshes: list[MeshOfShare], net: str, *, both_ways: bool) -> list[MeshOfShare]:
+def _exporting_meshes(meshes: list[MeshOfShare], net: str) -> list[MeshOfShare]:
     """The meshes into which `exportRoutes` lets this node advertise the subnet. Raises `LocalError` if none does."""
     if not meshes:
         raise LocalError("no-mesh", "this node is not in a mesh", "join one with `smeg-cli up CODE`")
-    if both_ways and "ipv4_network" not in meshes[0]:
-        hint = "run `smeg-cli service restart`, so that the new version runs"
-        raise LocalError("daemon-too-old", "the running smeg-node is too old for --both-ways", hint)
-    if exporting := [row for row in meshes if row.get("exported", True)]:
+    if exporting := [row for row in meshes if row["exported"]]:
         return exporting
     hint = "change that key in the configuration, and run `smeg-cli reload`"
     raise LocalError("share-not-exported", f"exportRoutes keeps {net} out of every mesh", hint)
@@ -180,7 +177,7 @@ def _await_rows(ask: Ask, wanted: Mapping[str, object], count: int) -> tuple[lis
     for _ in poll_for(PUBLISH_TIMEOUT):
         response = ask(SHARES({}))
         rows = [row for row in response["shares"] if matches(row)]
-        withheld = [row for row in response.get("withheld", ()) if matches(row)]
+        withheld = [row for row in response["withheld"] if matches(row)]
         if len(rows) >= count:
             break
         is_rest_withheld = len(rows) + len(withheld) >= count
@@ -191,7 +188,7 @@ def _await_rows(ask: Ask, wanted: Mapping[str, object], count: int) -> tuple[lis
 
 def _why_unpublished(ask: Ask, net: str, withheld: Sequence[WithheldShare]) -> list[ProblemRow]:
     """Why the subnet is not advertised. A problem in `status` has no subnet field, so its message is searched."""
-    problems = ask(STATUS({})).get("problems", [])
+    problems = ask(STATUS({}))["problems"]
     about_subnet = [each for each in problems if mentions_subnet(each["message"], net)]
     if about_subnet:
         return about_subnet
@@ -210,7 +207,7 @@ def mentions_subnet(message: str, subnet: str) -> bool:
 
 def _container_problems(ask: Ask, net: str) -> list[ProblemRow]:
     status = ask(STATUS({}))
-    if net not in status.get("blocked_subnets", ()):
+    if net not in status["blocked_subnets"]:
         return []
     return [each for each in status["problems"] if each["code"] == CONTAINERS_BLOCKED.code]
 
@@ -227,8 +224,6 @@ def _router_routes(
     own_subnets = [request["network"], *(row["network"] for row in shares if row["node"] == own_id)]
     routes: list[RouterRoute] = []
     for mesh in meshes:
-        if "ipv4_network" not in mesh:  # The running daemon is too old to name the mesh's networks.
-            continue
         mesh_network = mesh["ipv4_network" if shared.version == 4 else "prefix"]
         routes.append({"mesh": mesh["name"], "to": mesh_network, "via": via})
         others = [row for row in shares if row["mesh"] == mesh["name"] and row["node"] != own_id]
@@ -243,9 +238,9 @@ def _remote_subnets(request: ShareRequest, others: Sequence[ShareRow]) -> Iterat
     """The subnets at which the shared network sees the hosts of other sites, each after the name of its site."""
     version = ip_network(request["network"]).version
     for row in others:
-        if ip_network(row["network"]).version != version or row.get("declined"):
+        if ip_network(row["network"]).version != version or row["declined"]:
             continue
-        may_connect_here = row.get("both_ways") or version == 6  # Members do not publish `both_ways` for IPv6.
+        may_connect_here = row["both_ways"] or version == 6  # Members do not publish `both_ways` for IPv6.
         if not request["both_ways"] and not may_connect_here:
             continue
         site = row["site"] or row["name"]
@@ -257,7 +252,7 @@ def _remote_subnets(request: ShareRequest, others: Sequence[ShareRow]) -> Iterat
 
 def shows_real_addresses(share: ShareRow) -> bool:
     """Whether other sites see the subnet's hosts at their real addresses, and not in a mapped subnet."""
-    return not (share.get("translated") and share["range"])
+    return not (share["translated"] and share["range"])
 
 
 def _contains(outer: str, inner: str) -> bool:

@@ -35,9 +35,9 @@ def new_static_device(
         zone = load_config(None).dns_zone if dns else ""
     added = ask(ADD_STATIC({"mesh": mesh, "name": label_or_text(name), "wireguard": public, "expires": expires}))
     try:
-        endpoint_in_file = next(iter(added.get("endpoints") or ()), "")
+        endpoint_in_file = next(iter(added["endpoints"]), "")
         shared = _shared_networks(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
-        plan["routes"] = [*plan.get("routes", ()), *shared]
+        plan["routes"] = [*plan["routes"], *shared]
         device = NewDeviceFields(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
         if "warning" in added:
             device["warning"] = added["warning"]

@@ -1,7 +1,8 @@
 """Keeps problems that predate an upgrade from causing its rollback.
 
 `smeg-cli upgrade` rolls back if the member's `status` lists a new code under `problems`. But the new version may just
-detect more, and an older `upgrade` cannot know its checks. So the upgraded member lists such problems separately.
+detect more, and the machine that runs `upgrade` may not know its checks. So the upgraded member lists such problems
+separately.
 """
 
 from __future__ import annotations

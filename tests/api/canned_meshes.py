@@ -9,6 +9,7 @@ from math import sin
 from random import Random
 from typing import Any
 
+from tests.cli.complete_answers import CompleteAnswers
 from tests.helpers.canned_daemon import CannedDaemon
 
 PLACES = (
@@ -58,7 +59,7 @@ class Meshes:
             "address": str(IPv6Address(prefix + host)), "role": "client" if relay else "peer", "state": state,
             "leader": False, "self": own, "wireguard": b64encode(blake2b(host, digest_size=32).digest()).decode(),
             "via": via, "warm": None,
-            "endpoints": [] if relay else [f"[2001:db8:{number % 9:x}::{number:x}]:51820"], "protocol": 2,
+            "endpoints": [] if relay else [f"[2001:db8:{number % 9:x}::{number:x}]:51820"], "protocol": 12,
             "handshake_age": None if state == "pruned" else round(self.chance.uniform(1, 170), 1),
             "received": 0 if quiet else int(self.chance.lognormvariate(17, 2)),
             "sent": 0 if quiet else int(self.chance.lognormvariate(16.6, 2)),
@@ -78,8 +79,9 @@ class Meshes:
 
     def serve(self, daemon: CannedDaemon, problems: list[Row] | None = None) -> None:
         """Make a canned daemon answer from these meshes. Later changes to them appear in later answers."""
+        daemon.answers = CompleteAnswers(daemon.answers)
         daemon.answers["status"] = lambda said: {
-            "version": "0.1.0", "node": node_id("paris-1"), "name": "paris-1", "healthy": not problems,
+            "version": "2.0.0", "node": node_id("paris-1"), "name": "paris-1", "healthy": not problems,
             "uptime": 86400.0, "problems": problems or [], "meshes": self._briefs(), "actors": [],
             "gossip": {"port": 51800, "connections": 24, "dropped": {}},
         }  # fmt: skip
@@ -87,6 +89,7 @@ class Meshes:
         daemon.answers["members"] = lambda said: self._members(str(said["mesh"]))
         daemon.answers["owned-machines"] = lambda said: {"machines": [], "tokens": []}
         daemon.answers["notify-list"] = {"webhooks": []}
+        daemon.answers["parting"] = {"losses": []}
         daemon.answers["routes"] = lambda said: {"routes": self.routes, "offers": []}
         daemon.answers["events"] = lambda said: self._since(said.get("since"), int(said.get("last") or 0))
         daemon.answers["why"] = lambda said: self._why(str(said["destination"]))
@@ -107,6 +110,8 @@ class Meshes:
         self._asked += 1
         for number, row in enumerate(self.members[name]):
             row["presence"] = PRESENCE[row["state"]]
+            if row.get("condition") != "unreachable":
+                row["condition"] = row["state"]
             if row["received"] and not row["self"]:
                 row["received"] += int(40_000 * (1.15 + sin(self._asked / 7 + number)) * self.chance.uniform(0.7, 1.3))
                 row["sent"] += int(25_000 * (1.1 + sin(self._asked / 5 + 2 * number)) * self.chance.uniform(0.7, 1.3))

@@ -14,6 +14,7 @@ from smeg.api import query
 from smeg.api.token_file import read_or_create_token
 from smeg.errors import LocalError
 from tests.api.api_service import Service, api_service
+from tests.cli.complete_answers import CompleteAnswers
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
 from tests.helpers.loopback import PROGRAMS
 
@@ -23,6 +24,7 @@ MESH = "/api/v2/meshes/paris"
 @pytest.fixture(scope="module")
 def daemon(tmp_path_factory: pytest.TempPathFactory) -> Iterator[CannedDaemon]:
     with canned_daemon(tmp_path_factory.mktemp("daemon") / "run" / "control.sock") as made:
+        made.answers = CompleteAnswers()
         yield made
 
 

@@ -261,7 +261,6 @@ def test_the_settings_show_the_state_of_the_alerts(browser: Browser, canned: Can
         for answer, words in (
             ({"webhooks": []}, "smeg-cli notify add home URL"),
             ({"webhooks": [{**WEBHOOK, "error": "HTTP status 503"}]}, "HTTP status 503"),
-            (Problem("unknown-command", "no such command"), "cannot send alerts"),
         ):
             daemon.answers["notify-list"] = answer
             open_tab(page, "Settings")

@@ -7,7 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.cli.complete_answers import CompleteAnswers
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+
+_SIDE_QUESTIONS = ("parting", "code-peer", "proxy-socket", "exit-check", "rules-preview")
+"""Commands ask these on their way. Unless a test prepares another answer, the daemon has nothing to report."""
 
 
 @pytest.fixture
@@ -18,4 +22,5 @@ def path(tmp_path: Path) -> Path:
 @pytest.fixture
 def daemon(path: Path) -> Iterator[CannedDaemon]:
     with canned_daemon(path) as daemon:
+        daemon.answers = CompleteAnswers({name: {} for name in _SIDE_QUESTIONS})
         yield daemon

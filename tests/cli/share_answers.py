@@ -14,7 +14,7 @@ def answer(daemon: CannedDaemon, may: bool, *shares: dict[str, Any]) -> None:
     daemon.answers["status"] = {"node": "a" * 52, "name": "paris"}
     daemon.answers["shares"] = {
         "shares": list(shares),
-        "meshes": [{"name": "home", "id": "home-id", "may_share": may, "may_ask_for_ipv4": may}],
+        "meshes": [{"name": "home", "id": "home-id", "exported": True, "may_share": may, "may_ask_for_ipv4": may}],
     }
     daemon.answers["share"] = {}
     daemon.answers["set-ipv4"] = Problem("not-an-admin", "this node is not an admin")
@@ -22,7 +22,8 @@ def answer(daemon: CannedDaemon, may: bool, *shares: dict[str, Any]) -> None:
 
 
 def row(node: str, site: str) -> dict[str, Any]:
-    return {"network": OFFICE, "node": node * 52, "name": "x", "mesh": "home", "site": site, "range": "10.9.130.0/24"}
+    where = {"node": node * 52, "name": "x", "mesh": "home", "site": site}
+    return {"network": OFFICE, **where, "range": "10.9.130.0/24", "translated": True}
 
 
 def asked(daemon: CannedDaemon, name: str) -> list[dict[str, Any]]:

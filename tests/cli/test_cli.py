@@ -216,7 +216,8 @@ def test_every_command_prints_the_daemons_answer_as_json(daemon: CannedDaemon, t
     answer = {"healthy": True, "own": ["words"]}
     daemon.answers[typed.split()[0]] = answer
     result = run(daemon, *typed.split(), "--json", stdin=TOKEN)
-    assert (result.exit_code, orjson.loads(result.stdout)) == (0, answer)
+    assert result.exit_code == 0
+    assert orjson.loads(result.stdout).items() >= answer.items()
 
 
 @pytest.mark.parametrize(("healthy", "expected"), [(True, 0), (False, 3), (None, 3)])
@@ -320,7 +321,7 @@ def test_an_interrupt_ends_quietly(daemon: CannedDaemon) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("typed", ["status", "status --json", *long_cases("members paris --json")])
 def test_a_pipe_that_nobody_reads_ends_quietly(daemon: CannedDaemon, typed: str) -> None:
-    daemon.answers = {"status": STATUS}
+    daemon.answers |= {"status": STATUS}
     reading, writing = os.pipe()
     os.close(reading)
     with process(daemon.path, *typed.split(), stdout=writing) as asking:
@@ -334,7 +335,7 @@ def test_a_pipe_that_nobody_reads_ends_quietly(daemon: CannedDaemon, typed: str)
 @pytest.mark.slow
 @pytest.mark.parametrize("typed", ["status", "members paris", "--help", "service --help"])
 def test_the_most_frequent_commands_import_nothing_slow(daemon: CannedDaemon, typed: str) -> None:
-    daemon.answers = {"status": STATUS, "members": {"members": [MEMBER]}}
+    daemon.answers |= {"status": STATUS, "members": {"members": [MEMBER]}}
     setup = "import atexit, sys; atexit.register(lambda: print(*sys.modules))"
     with process(daemon.path, *typed.split(), setup=setup) as running:
         out, _ = running.communicate(timeout=LONG)
@@ -386,7 +387,7 @@ def test_a_duration_that_is_too_long_is_named_as_it_was_typed(daemon: CannedDaem
 
 @pytest.mark.parametrize("is_member", [False, True])
 def test_an_expired_token_shows_a_wrong_clock_only_if_a_peer_accepted_it(daemon: CannedDaemon, is_member: bool) -> None:
-    daemon.answers = {"join-mesh": {**MADE, "already": is_member}, "list-meshes": {"meshes": []}}
+    daemon.answers |= {"join-mesh": {**MADE, "already": is_member}, "list-meshes": {"meshes": []}}
     done = run(daemon, "join-mesh", "-", stdin=vectors("internals/formats.md", "token")["text"])
     assert done.exit_code == 0, done.stderr
     assert ("clock" in done.stderr) is not is_member

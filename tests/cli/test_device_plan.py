@@ -24,7 +24,8 @@ PEER = {
 HOST = {
     "addresses": ["192.168.1.10", "198.51.100.9"], "routed": [HOME, GARAGE], "resolvers": ["127.0.0.53", RESOLVER],
     "search_domains": ["work.smeg", "lan"], "runs_dns_server": False, "has_device_dns": False,
-    "has_outside_domains": False, "has_public_port": False, "forwards_ipv6": True,
+    "has_outside_domains": False, "has_public_port": False, "forwards_ipv6": True, "offers_exit": False,
+    "public_dns": "9.9.9.9",
 }  # fmt: skip
 DEVICE = {
     "name": "phone", "endpoint": "203.0.113.7:51820", "options": FileOptions().fields(), "exit": False, "namesakes": [],
@@ -182,16 +183,13 @@ def test_a_peer_cannot_write_its_own_lines_into_a_file_by_its_dns_server(text):
     assert "PostUp" not in str(planned.dns_servers)
 
 
-CURRENT_HOST = {"offers_exit": False, "public_dns": "9.9.9.9"}
-
-
-def remote(host=CURRENT_HOST, old_spare=False, previous_dns=(), **wishes):
+def remote(host=(), previous_dns=(), **wishes):
     device = {
         "spare": {"name": "cloud", "endpoints": ["198.51.100.8:51820"]},
         "options": FileOptions(dns=previous_dns).fields(),
     }
     planned = plan(device, host=host, **{"endpoint": "198.51.100.9", **wishes})
-    return replace(planned, is_remote=True, spare_resolves_only_mesh=old_spare)
+    return replace(planned, is_remote=True)
 
 
 def about(words, remarks):
@@ -202,7 +200,7 @@ def about(words, remarks):
     ("planned", "second"),
     [
         (remote(), "9.9.9.9"),
-        (remote(CURRENT_HOST | {"public_dns": "2001:db8::53"}), "2001:db8::53"),
+        (remote({"public_dns": "2001:db8::53"}), "2001:db8::53"),
         (remote({"offers_exit": True}), "9.9.9.9"),
         (remote(previous_dns=("mesh", "192.0.2.53")), "192.0.2.53"),
         (plan(), RESOLVER),
@@ -228,23 +226,6 @@ def test_a_file_with_only_the_peer_by_choice_names_its_cost_once_and_advises_no_
     assert "--dns" not in note
 
 
-@pytest.mark.parametrize(
-    ("planned", "old"), [(remote({"offers_exit": False}), "pi"), (remote(old_spare=True), "cloud")]
-)
-def test_android_keeps_both_dns_servers_with_a_peer_that_resolves_only_mesh_names(planned, old):
-    (note,) = about("Android", notes(planned))
-    assert f"upgrade {old} " in note
-    assert "--dns" not in note
-    chosen = planned.for_android()
-    assert chosen.dns_servers == ("mesh", "9.9.9.9")
-    assert (about("Android", other_warnings(chosen)), about("Android", notes(chosen))) == ([note], [])
-
-
 def test_requested_dns_servers_overrule_the_choice_of_android():
     assert remote(dns=["mesh", RESOLVER]).for_android().dns_servers == ("mesh", RESOLVER)
     assert remote(dns=["auto"]).for_android().dns_servers == ("mesh",)
-
-
-def test_a_spare_tunnel_without_public_names_is_a_warning():
-    assert about("until cloud has version 1.8.0", other_warnings(remote(old_spare=True, dns=["mesh"])))
-    assert not about("1.8.0", other_warnings(remote(old_spare=True)))

@@ -154,5 +154,5 @@ def test_a_pipe_gets_the_presence_of_a_device_after_the_released_columns(daemon:
     daemon.answers["members"] = {"members": [], "statics": [{**PHONE, "presence": "offline"}]}
     assert words(run(daemon, "members", "paris").stdout)[-2:] == [
         "DEVICE ADDRESS STATE VIA HANDSHAKE RECEIVED SENT TAGS PRESENCE",
-        "phone fd00::9 alive lyon - - - - offline",
+        "phone fd00::9 alive lyon - 0 B 0 B - offline",
     ]

@@ -27,7 +27,7 @@ def prepare(daemon: CannedDaemon, oslo: tuple[str, ...] = (), rome: tuple[str, .
     ]
     meshes = [{"id": "m" * 26, "name": "home", "may_offer": True}]
     exits = {"uses": False, "offers": False, "uses_exits": [], "paused_until": None, "exits": rows, "meshes": meshes}
-    daemon.answers = {"exits": exits | known, "status": STATUS, "exit": {}, "exit-check": WORKS}
+    daemon.answers |= {"exits": exits | known, "status": STATUS, "exit": {}, "exit-check": WORKS}
 
 
 def changes(daemon: CannedDaemon) -> list[Mapping[str, Any]]:
@@ -94,20 +94,6 @@ def test_the_api_takes_exceptions(daemon: CannedDaemon) -> None:
         used = api.does("PUT", "/api/v2/exits/used", {"exceptions": ["user:nobody"]})
     assert changes(daemon)[0]["exceptions"] == ["user:nobody"]
     assert used["exceptions"] == ["user:65534"]
-
-
-def test_a_daemon_of_release_9_gets_no_exceptions_that_it_would_ignore(daemon: CannedDaemon) -> None:
-    prepare(daemon)
-    assert "too old for --except" in run(daemon, "exit", "use", "--except", "203.0.113.0/24").stderr
-    assert changes(daemon) == []
-
-
-def test_a_daemon_of_release_3_gets_no_option_that_it_would_ignore(daemon: CannedDaemon) -> None:
-    daemon.answers = {"exits": {"uses": True, "exits": [{"name": "oslo", "node": OSLO, "ipv4": True}]}, "exit": {}}
-    for argv in (("off", "--for", "5m"), ("use", "--local-names")):
-        assert "too old" in run(daemon, "exit", *argv).stderr
-    assert changes(daemon) == []
-    assert run(daemon, "exit", "use").exit_code == 0
 
 
 @pytest.mark.parametrize("state", [{"uses": True}, {"paused_until": 1_900_000_000}])

@@ -24,7 +24,7 @@ def test_an_exit_is_found_by_any_spelling_of_its_name(daemon: CannedDaemon, type
     exits = [
         {"name": name, "node": letter * 52, "ipv4": True} for name, letter in (("oslo", "a"), ("xn--zrich-kva", "b"))
     ]
-    daemon.answers = {"exits": {"exits": exits}, "exit": {}}
+    daemon.answers |= {"exits": {"exits": exits}, "exit": {}}
     assert run(daemon, "exit", "use", typed).exit_code == 0
     assert [each.arguments["node"] for each in daemon.asked if each.name == "exit"] == ["b" * 52]
 
@@ -38,7 +38,7 @@ def test_up_finds_its_mesh_again(daemon: CannedDaemon, monkeypatch: pytest.Monke
     )
     monkeypatch.setattr(up, "local_addresses", lambda: [])
     mesh = {"name": name, "id": "p" * 32, "state": "active"}
-    daemon.answers = {"status": STATUS, "list-meshes": {"meshes": [mesh]}, "members": {"members": []}}
+    daemon.answers |= {"status": STATUS, "list-meshes": {"meshes": [mesh]}, "members": {"members": []}}
     daemon.answers["admin-list"] = {"root": False, "admins": []}
     done = run(daemon, "up", "--mesh", typed, "--json")
     assert done.exit_code == 0, done.stderr
@@ -56,7 +56,7 @@ def test_up_pings_each_of_the_members_that_share_a_name(daemon: CannedDaemon, mo
     monkeypatch.setattr("smeg.steps.overlay.ping_once", lambda *_: 0.01)
     mesh = {"name": "home", "id": "p" * 32, "state": "active"}
     members = [{"name": "pi", "address": f"fd00::{n}", "state": "alive"} for n in (7, 8)]
-    daemon.answers = {"status": STATUS, "list-meshes": {"meshes": [mesh]}, "members": {"members": members}}
+    daemon.answers |= {"status": STATUS, "list-meshes": {"meshes": [mesh]}, "members": {"members": members}}
     done = run(daemon, "up", "--no-invite", "--json")
     assert orjson.loads(done.stdout)["reached"] == ["pi", "pi"]
 

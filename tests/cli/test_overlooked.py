@@ -8,8 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from smeg import __version__
-from smeg.problems.first_checked import CODES_BY_VERSION, OWN_FAILURES, was_undetected_in
+from smeg.problems.first_checked import NEW_CHECKS, OWN_FAILURES, was_undetected_in
 from tests.cli.commands import STATUS, run
 from tests.helpers.canned_daemon import CannedDaemon
 
@@ -17,11 +16,10 @@ from tests.helpers.canned_daemon import CannedDaemon
 @pytest.mark.parametrize(
     ("code", "former_version", "expected"),
     [
-        ("misrouted", "1.3.0", True),
-        ("misrouted", "1.4.0", False),
+        ("misrouted", "1.8.0", True),
+        ("misrouted", "1.9.0", False),
         ("misrouted", "1.10.0", False),
-        ("misrouted-by-source", "1.4.0", True),
-        ("misrouted-by-source", __version__, False),
+        ("unsupported-version", "1.9.0", True),
         ("actor-stuck", "1.4.0", False),
         ("an-unexpected-error", "0.1.0", False),
     ],
@@ -32,10 +30,8 @@ def test_only_a_newer_check_of_the_surroundings_finds_old_faults(
     assert was_undetected_in(code, former_version) is expected
 
 
-def test_the_present_version_has_an_entry_and_no_code_has_two() -> None:
-    assert __version__ in CODES_BY_VERSION
-    codes = " ".join([OWN_FAILURES, *CODES_BY_VERSION.values()]).split()
-    assert len(codes) == len(set(codes))
+def test_no_failure_of_the_daemon_counts_as_a_new_check() -> None:
+    assert not set(OWN_FAILURES.split()) & set(NEW_CHECKS.split())
 
 
 def test_programs_see_an_overlooked_problem_apart_until_the_upgrade_is_confirmed(

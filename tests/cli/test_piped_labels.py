@@ -1,4 +1,4 @@
-"""Scripts may parse the labels of `show` and `why`, so a pipe gets those of release 6."""
+"""Scripts may parse the labels of `show` and `why`, so those in a pipe never change."""
 
 import pytest
 
@@ -30,7 +30,7 @@ DETAILS = {
     ],
 )
 def test_only_a_terminal_gets_the_newer_label(daemon: CannedDaemon, command: str, in_pipe: str, on_screen: str) -> None:
-    daemon.answers = {"show": DETAILS, "why": {**WHY, **PATH}}
+    daemon.answers |= {"show": DETAILS, "why": {**WHY, **PATH}}
     piped, shown = run(daemon, *command.split()).stdout, on_terminal(daemon, command)
     assert (in_pipe in piped, on_screen in piped) == (True, False)
     assert (in_pipe in shown, on_screen in shown) == (False, True)

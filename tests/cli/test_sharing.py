@@ -108,12 +108,6 @@ def test_a_new_mesh_has_ipv4_unless_it_is_made_without(daemon: CannedDaemon) -> 
     assert mesh_ipv4_network(signed["range"]) == signed["range"]
 
 
-def test_an_older_daemon_makes_a_mesh_without_ipv4(daemon: CannedDaemon) -> None:
-    daemon.answers["new-mesh"] = {"mesh": {"name": "home", "id": "home-id"}}
-    assert run(daemon, "new-mesh", "home").exit_code == 0
-    assert run(daemon, "new-mesh", "home", "--ipv4", "10.20.0.0/16").exit_code == 1
-
-
 def test_a_site_is_a_dns_label_however_it_is_written(daemon: CannedDaemon) -> None:
     answer(daemon, True, row("a", "xn--zrich-kva"))
     assert run(daemon, "share", OFFICE, "--site", "Zürich").exit_code == 0
@@ -181,7 +175,6 @@ def test_a_share_that_no_mesh_would_get_is_refused(daemon: CannedDaemon) -> None
 )
 def test_both_ways_prints_the_route_that_the_router_needs(daemon: CannedDaemon, net: str, route: str) -> None:
     answer(daemon, True, {**row("a", "paris"), "network": net, "both_ways": True})
-    assert "too old for --both-ways" in run(daemon, "share", net, "--both-ways").stderr
     daemon.answers["shares"]["meshes"][0] |= {"ipv4_network": "10.9.0.0/16", "prefix": "fd09::/64"}
     result = run(daemon, "share", net, "--both-ways")
     assert result.exit_code == 0

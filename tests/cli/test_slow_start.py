@@ -26,7 +26,7 @@ def test_only_idle_time_counts_up_to_a_limit(monkeypatch, capsys, busy_for, answ
     def ask(call):
         if daemon.now < answers_at:
             raise LocalError("timeout" if daemon.now % 2 else "daemon-not-running", "no answer", "")
-        return {}
+        return {"gossip": {"port": 51800}}
 
     monkeypatch.setattr(process, "poll_for", seconds)
     monkeypatch.setattr(process, "time", SimpleNamespace(monotonic=lambda: daemon.now))

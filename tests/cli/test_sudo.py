@@ -11,7 +11,7 @@ from smeg.answers.doctor.port_check import firewall_of_commands
 from smeg.cli.daemon import service_start
 from smeg.cli.setup.up import _show_next_steps
 from smeg.cli.sudo import with_sudo_in_text
-from tests.cli.commands import TOKEN, run
+from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 
 ROOT, USER = 0, 1000
@@ -89,6 +89,6 @@ def test_service_allow_names_commands_without_sudo(daemon: CannedDaemon, monkeyp
 
 
 @pytest.mark.usefixtures("under_sudo")
-def test_the_command_for_the_invited_machine_has_sudo(daemon: CannedDaemon) -> None:
-    daemon.answers |= {"invite": {"token": TOKEN}, "code-peer": {"name": "web", "endpoints": []}}
+def test_the_command_for_the_invited_machine_has_sudo(daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("smeg.cli.membership.invite.new_join_code", lambda *_: ("7-amber-fox", {"warnings": []}, ""))
     assert "on the other machine: sudo smeg-cli up " in run(daemon, "invite", "paris", "--code").stderr

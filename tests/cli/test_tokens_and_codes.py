@@ -74,7 +74,7 @@ def test_a_file_that_exists_gets_no_token_and_no_invitation_is_wasted(daemon: Ca
     assert run(daemon, "invite", "paris", "--output", str(tmp_path / "no" / "folder")).exit_code == 1
 
 
-@pytest.mark.parametrize("answer", [Problem("no-endpoint", "nobody could dial"), {}, {"token": "\x1b]0;x"}])
+@pytest.mark.parametrize("answer", [Problem("no-endpoint", "nobody could dial"), {"token": "\x1b]0;x"}])
 def test_a_failed_invitation_leaves_no_file(
     daemon: CannedDaemon, tmp_path: Path, answer: Problem | dict[str, object]
 ) -> None:
@@ -90,13 +90,6 @@ def test_a_node_without_an_address_wastes_no_invitation_on_a_code(daemon: Canned
     assert orjson.loads(result.stdout)["error"]["code"] == "no-endpoint"
     assert daemon.last() == {"mesh": "paris"}
     assert "invite" not in [command.name for command in daemon.asked]
-
-
-def test_with_only_older_peers_a_token_for_ten_minutes_stands_in_for_the_code(daemon: CannedDaemon) -> None:
-    daemon.answers |= {"invite": {"token": TOKEN}, "code-peer": {"name": "web", "endpoints": []}}
-    result = run(daemon, "invite", "paris", "--code")
-    assert (result.stdout, daemon.last()["uses"], daemon.last()["expires"]) == (f"{TOKEN}\n", 1, 600)
-    assert "web needs version 1.7.0" in result.stderr
 
 
 def test_joining_takes_the_token_from_a_file_or_from_standard_input(daemon: CannedDaemon, tmp_path: Path) -> None:

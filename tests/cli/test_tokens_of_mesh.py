@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 
-TOKEN = {"id": "abcd", "state": "valid", "made": 0, "expires": 2**31, "uses": 3, "used_by": ["web", "lab"]}
+TOKEN = {"id": "abcd", "state": "valid", "made": 0, "expires": 2**31, "uses": 3, "used": 2, "used_by": ["web", "lab"]}
 
 
 def listed(daemon: CannedDaemon, *tokens: dict[str, object], arguments: tuple[str, ...] = ()) -> tuple[list[str], str]:

@@ -3,20 +3,14 @@
 from __future__ import annotations
 
 import os
-from contextlib import redirect_stderr, redirect_stdout
-from io import StringIO
-from typing import Any
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.cli.diagnostics import paths, routes
-from smeg.cli.membership import meshes
-from smeg.cli.monitoring import members, status
 from smeg.cli.output import sanitise
 from smeg.text_decoding import without_shaping
-from tests.cli.commands import LONG, MADE, MEMBER, ROUTE, STATUS, WHY, on_terminal, process, run
+from tests.cli.commands import LONG, MEMBER, ROUTE, STATUS, WHY, on_terminal, process, run
 from tests.helpers.canned_daemon import CannedDaemon
 
 
@@ -159,30 +153,6 @@ def test_routes_shows_each_path_and_its_parts_in_use(daemon: CannedDaemon) -> No
     assert "paris > lyon" in shown
     assert "fd01::/65 fd01:0:0:0:8000::/65" in shown
     assert run(daemon, "routes", "--offered").stdout.splitlines()[1].split() == ["lyon", "fd02::/64", "paris", "-"]
-
-
-def with_some_fields(whole: Any) -> st.SearchStrategy[Any]:
-    """The value with any of its fields left out, as in the answer of another release."""
-    if isinstance(whole, dict):
-        return st.fixed_dictionaries({}, optional={name: with_some_fields(each) for name, each in whole.items()})
-    return st.tuples(*map(with_some_fields, whole)).map(list) if isinstance(whole, list) else st.just(whole)
-
-
-@given(with_some_fields({**STATUS, **MADE, **WHY, "members": [MEMBER], "routes": [ROUTE], "offers": [ROUTE]}))
-def test_an_answer_is_shown_whatever_fields_it_lacks(result: dict[str, Any]) -> None:
-    for view in (
-        meshes.show_membership,
-        meshes.show_meshes,
-        members.show_members,
-        status.show_status,
-        routes.show_routes,
-        routes.show_advertised,
-        paths.show_path,
-        routes.show_plan,
-        routes.show_changes,
-    ):
-        with redirect_stdout(StringIO()), redirect_stderr(StringIO()):
-            view(result)
 
 
 @pytest.mark.slow

@@ -10,8 +10,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from smeg.config.configuration import KEYS, Config, defaults, parse
+from smeg.config.configuration import Config, defaults, parse
 from smeg.config.foreign_keys import NO_LONGER_USED
+from smeg.config.keys import KEYS
 from smeg.config.proxy_url import ProxyUrl
 from smeg.config.userspace_ports import LocalForward, PublishedPort
 from smeg.config.values import HostPort, parse_public_endpoint, zone

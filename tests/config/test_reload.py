@@ -24,7 +24,8 @@ from actors.runtimes.address import ActorKind
 from actors.runtimes.virtual import VirtualRuntime
 from smeg import messages as m
 from smeg.cli.main import main
-from smeg.config.configuration import KEYS, Config, defaults, parse
+from smeg.config.configuration import Config, defaults, parse
+from smeg.config.keys import KEYS
 from smeg.config.reloading import compare
 from smeg.documents.keys import Secret, node_key
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE

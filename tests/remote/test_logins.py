@@ -103,7 +103,7 @@ def test_a_machine_without_the_host_key_of_the_member_gets_no_login(
         save_login(clone, NODE, ADDRESS)
 
 
-def test_a_login_of_release_5_works_and_refuses_another_host_key(
+def test_a_login_without_saved_settings_works_and_refuses_another_host_key(
     alice: SshUser, key: Path, port: int, tmp_path: Path
 ) -> None:
     alice.configure(f'Host web\nIdentityFile "{key_file(str(key)).value}"')

@@ -6,23 +6,14 @@ import { count, h, plural } from "./words.js";
 
 const MAX_NAMED = 20;
 
-// The webhooks of a mesh, or null if the daemon is of a release without alerts.
-export async function fetchWebhooks(client, mesh) {
-  try {
-    return (await client.get(`/notify?mesh=${mesh.id}`)).webhooks;
-  } catch (error) {
-    if (error.code === "unknown-command") return null;
-    throw error;
-  }
-}
+export const fetchWebhooks = async (client, mesh) => (await client.get(`/notify?mesh=${mesh.id}`)).webhooks;
 
 export function alertState(world, mesh, webhooks) {
-  if (!webhooks) return [hint(`The version of smeg-node on ${world.ownName} cannot send alerts.`)];
   if (!webhooks.length) {
     const command = `sudo smeg-cli notify add ${readable(mesh.name)} URL`;
     return [hint(`${world.ownName} sends no alerts. To hear when a machine goes offline, run \`${command}\` there.`)];
   }
-  const [{ host, format, after, watched, services = [], error, configured }] = webhooks;
+  const [{ host, format, after, watched, services, error, configured }] = webhooks;
   const subjects = [...watched, ...services];
   const facts = {
     Webhook: `${host} (${format})`,

@@ -14,7 +14,7 @@ const TRIAL = "rules-on-trial";
 
 let shown = "";
 
-export function showAttention({ problems, notes = [], meshes }, { showStates, showRules }) {
+export function showAttention({ problems, notes, meshes }, { showStates, showRules }) {
   const trials = meshes.filter((mesh) => mesh.rules_trial_until);
   const content = JSON.stringify([problems, notes, trials.map((mesh) => [mesh.id, mesh.rules_trial_until])]);
   // Replacing equal content would make screen readers repeat it, and would move the focus.

@@ -27,7 +27,7 @@ function outcome(own, name, { problem, notes }) {
 }
 
 function exitList({ client, changed }, present, own) {
-  const { uses, offers, paused_until: pausedUntil, exits, withheld = [], exceptions = [] } = present;
+  const { uses, offers, paused_until: pausedUntil, exits, withheld, exceptions } = present;
   const isSet = Boolean(uses || pausedUntil);
   const stop = (label, path, message, kind) =>
     requestButton(
@@ -43,7 +43,7 @@ function exitList({ client, changed }, present, own) {
       `Use on ${own}`,
       async () => {
         // The request replaces the exceptions, and a command may have changed them since this list was drawn.
-        const { exceptions: kept = [] } = await client.get("/exits");
+        const { exceptions: kept } = await client.get("/exits");
         const options = { or_direct: direct.checked, local_names: localNames.checked, exceptions: kept };
         return client.request("PUT", "/exits/used", { node, ...options });
       },

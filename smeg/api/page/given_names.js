@@ -35,7 +35,7 @@ export function showNames(context) {
   };
 }
 
-function nameList(context, { names, accepted, notes, warnings = [], older_members: older }) {
+function nameList(context, { names, accepted, notes }) {
   const own = context.world.ownName;
   const rows = names.map((record) => ({
     key: record.name,
@@ -49,13 +49,11 @@ function nameList(context, { names, accepted, notes, warnings = [], older_member
       ? table(rows, columns, (row) => button("Remove…", () => remove(context, row), "danger"))
       : empty("No DNS records yet."),
     accepted.length && hint(`${own} accepts records in ${accepted.join(", ")}.`),
-    older.length && hint(`An older version of smegmesh ignores these records on ${older.join(", ")}.`),
-    warnings.map(hint),
     notes.map((note) => hint(`${note.message}: ${note.hint}`)),
   ];
 }
 
-function typeAndTarget({ target, node, forwarded, servers = [target], site, served_by: providers = [] }) {
+function typeAndTarget({ target, node, forwarded, servers, site, served_by: providers }) {
   const at = site ? ` at ${site}` : "";
   if (forwarded) return { type: "Split DNS", target: readable(servers.join(", ") + at) };
   if (providers.length) return { type: "Service", target: `${target} on ${providers.map(readable).join(", ")}` };
@@ -115,7 +113,7 @@ function nameForm({ client, world, mesh, changed }) {
     const sentences = [
       `${readable(added.name)} was added`,
       added.domain && `Each machine must accept ${added.domain}`,
-      ...(added.warnings ?? []).map((warning) => `Warning: ${warning}`),
+      ...added.warnings.map((warning) => `Warning: ${warning}`),
     ];
     element.reset();
     adapt();

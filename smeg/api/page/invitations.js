@@ -122,7 +122,7 @@ function showCode({ command, seconds, note, warnings }) {
 }
 
 // The tokens of a mesh, for the tab "Settings".
-export function tokenList(client, mesh, { tokens, other_tokens: others = [] }, changed) {
+export function tokenList(client, mesh, { tokens, other_tokens: others }, changed) {
   const rows = [...tokens, ...others].map((row) => ({ ...row, owner: readable(row.owner ?? "") }));
   const columns = [["id", "ID"], ...(rows.some((row) => row.owner) ? ["owner"] : []), "expires", "uses", "used_by"];
   const cancel = (row) =>

@@ -37,7 +37,7 @@ const TRIAL = 60; // seconds
 const POLL_INTERVAL = 1000; // milliseconds between two polls of who enforces the rules
 const MANY_MEMBERS = 1000; // larger meshes are polled less often
 
-// Release 3 has signed texts with characters that reorder a line.
+// Rules that were signed long ago may have characters that reorder a line.
 const spelledOut = (text) =>
   text?.replace(/[\u202a-\u202e\u2066-\u2069]/g, (found) => `\\u${found.codePointAt(0).toString(16)}`);
 
@@ -146,7 +146,7 @@ class Rules {
     this.#typed();
     this.editor.reveal(draft.line);
     await this.check(draft.text);
-    if (first) this.result.append(firstRuleNote(first.older));
+    if (first) this.result.append(firstRuleNote());
     this.result.scrollIntoView({ block: "nearest" });
   }
 

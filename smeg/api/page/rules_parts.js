@@ -98,13 +98,11 @@ export function isRisky({ changes: rows, guest_changes: ofGuests, moved, lockout
 
 export const hasFindings = ({ changes: rows, unable, warnings }) => rows.length + unable.length + warnings.length > 0;
 
-// Says why a mesh's first rule comes with others. `older` are the members that do not know `non-guests`.
-export function firstRuleNote(older) {
-  const text = older.length
-    ? "The line `from: all` stays, so the new rule limits nobody. It can become `from: non-guests` once these " +
-      `members are upgraded or forgotten: ${shortList(older.map(({ name }) => readable(name)))}.`
-    : "The line `from: non-guests` keeps the access of all machines without the tag `guest`. " +
-      "Delete it to limit them too.";
+// Says why a mesh's first rule comes with others.
+export function firstRuleNote() {
+  const text =
+    "The line `from: non-guests` keeps the access of all machines without the tag `guest`. " +
+    "Delete it to limit them too.";
   return h("p", { class: "hint" }, commands(text));
 }
 
@@ -143,7 +141,7 @@ const STATES = [
   ["cannot", "unreachable", "unable to enforce"],
 ];
 
-export function enforcing({ text, members, unproven = [], gone, lost_by: lost = [] }) {
+export function enforcing({ text, members, unproven = [], gone, lost_by: lost }) {
   if (text === null) return [];
   const found = STATES.map(([state, colour, words]) => [members.filter((row) => row.state === state), colour, words]);
   const parts = found.filter(([rows]) => rows.length);

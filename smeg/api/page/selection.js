@@ -73,7 +73,7 @@ function evict(client, lines, finish) {
       if (warning) throw new Error(`${warning}. To evict it anyway, click its row and press Evict…`);
     }
     const answer = await client.request("POST", `/meshes/${row.mesh}/evictions`, { node: idOf(row), reason });
-    return answer.ended_tokens?.map((id) => `The token ${id} was cancelled.`);
+    return answer.ended_tokens.map((id) => `The token ${id} was cancelled.`);
   };
   const send = (values, form) => {
     if (values.number.trim() !== number) throw new Error(`The number does not match. Type ${number}.`);
@@ -107,8 +107,7 @@ export function forget(client, lines, finish) {
       forEach(lines, form, "Forgot", finish, async ({ row }) => {
         if (row.role === "phone") throw new Error("A device cannot be forgotten. Remove or evict it");
         if (!row.self && row.status === "online") throw new Error("It is online");
-        const { older } = await client.request("POST", `/meshes/${row.mesh}/forgotten`, { node: row.node });
-        return older.map(({ name }) => `${name} lists forgotten machines until it is upgraded.`);
+        await client.request("POST", `/meshes/${row.mesh}/forgotten`, { node: row.node });
       }),
     true,
   );

@@ -69,7 +69,6 @@ export function eventSentence({ kind, name, mesh, text }) {
   };
 }
 
-// A daemon of 1.7.0 sends neither `subject` nor `summary`.
 export function changeSentence(row) {
   const [template, tone] = specialChange(row) ?? CHANGES[row.what] ?? [`BY: ${row.what}`];
   const name = row.subject || row.name || "an unknown machine";

@@ -84,7 +84,7 @@ function thisMachine({ client, world, mesh, changed, signOut }) {
   const reload = requestButton(
     "Reload the configuration",
     () => client.request("POST", "/reload"),
-    ({ changed: keys, restart: later, warnings = [] }) => {
+    ({ changed: keys, restart: later, warnings }) => {
       const text = keys.length ? `Changed: ${keys.join(", ")}` : "Nothing has changed";
       const restart = later.length ? [`These need a restart: ${later.join(", ")}`] : [];
       changed([text, ...restart, ...warnings].join(". "));

@@ -49,7 +49,7 @@ export function shareCards(context) {
   };
 }
 
-function serviceList({ service_addresses: services = [] }) {
+function serviceList({ service_addresses: services }) {
   if (!services.length) return [empty("No services yet.")];
   const rows = services.flatMap((service) =>
     service.providers.map(({ name, state, reason, used }) => ({
@@ -67,7 +67,7 @@ function serviceList({ service_addresses: services = [] }) {
   ];
 }
 
-function shareList({ client, changed }, { shares, withheld = [] }) {
+function shareList({ client, changed }, { shares, withheld }) {
   const stopButton = ({ network, name, isOwn }) =>
     isOwn
       ? requestButton(

@@ -18,10 +18,8 @@ function statusOf({ presence, condition, ends }) {
   return ["daemon-down", "quarantined", "unreachable"].includes(condition) ? condition : presence;
 }
 
-// The daemon may be of an earlier release, which lacks some fields.
 function memberRow(fields, mesh) {
-  const presence = { alive: "online", "daemon-down": "online", pruned: "offline" }[fields.state] ?? "unknown";
-  const row = { condition: fields.state, presence, owner: "", tags: [], shares: [], ...fields, mesh };
+  const row = { owner: "", shares: [], ...fields, mesh };
   row.ownerId = row.tags.find((tag) => OWNER_ID.test(tag));
   row.signsIn = Boolean(row.ownerId?.startsWith("sso--"));
   row.policyTags = row.tags.filter((tag) => row.tags.includes(`sso-tag--${tag}`));
@@ -31,17 +29,15 @@ function memberRow(fields, mesh) {
 
 // A device without smeg-node gets the fields of a member, so that the table and the map can show both.
 function deviceRow(device, mesh, members) {
-  const peer = members.find((row) => (device.peer ? row.node === device.peer : row.name === device.via));
+  const peer = members.find((row) => row.node === device.peer);
   const fields = {
     ...device,
-    name: device.display_name ?? device.name,
+    name: device.display_name,
     label: device.name, // for the API
     node: device.wireguard,
     role: "phone",
     via: [{ node: peer?.node, name: device.via }],
     isOwn: Boolean(peer?.self),
-    added_here: device.added_here ?? Boolean(peer?.self),
-    outdated: device.outdated ?? [],
     reason: peer?.path === "none" ? peer.reason : null,
     endpoints: [],
     services: [],
@@ -52,7 +48,7 @@ function deviceRow(device, mesh, members) {
 // An expired member is out of the mesh, so only the table shows it. Its node is separate from that in other meshes.
 function expiredRow(fields, mesh) {
   const blank = { role: "", endpoints: [], services: [], via: [], received: 0, sent: 0 };
-  return memberRow({ ...blank, ...fields, state: "expired", presence: "expired", isOut: true }, mesh);
+  return memberRow({ ...blank, ...fields, state: "expired", condition: "expired", presence: "expired", isOut: true }, mesh);
 }
 
 // The marks that a row has, in the order in which they are shown. `is:` searches for them.
@@ -88,7 +84,7 @@ export class World {
     this.fetched = now;
     const nodes = new Map();
     meshes.forEach((mesh, index) => {
-      const { members, statics = [], expired = [] } = lists[index];
+      const { members, statics, expired } = lists[index];
       const devices = statics.map((one) => deviceRow(one, mesh.id, members));
       const out = expired.map((one) => expiredRow(one, mesh.id));
       for (const row of [...members.map((one) => memberRow(one, mesh.id)), ...devices, ...out]) {

@@ -35,11 +35,11 @@ def _show_admins(result: AdminList) -> None:
     columns: dict[str, Cell[AdminRow]] = {
         "ADMIN": _admin_name,
         "KEY": lambda row: short_id(row, "key"),
-        "SINCE": lambda row: local_time(row.get("since")),
-        "EXPIRES": lambda row: local_time(row.get("expires")),
+        "SINCE": lambda row: local_time(row["since"]),
+        "EXPIRES": lambda row: local_time(row["expires"]),
     }
-    show_rows(result.get("admins", []), columns)
-    if result.get("root") is True:
+    show_rows(result["admins"], columns)
+    if result["root"]:
         hint = "the root key is on this node; `smeg-cli root export FILE` and `root forget` put it in a safe place"
         report("hint", hint)
 
@@ -47,8 +47,8 @@ def _show_admins(result: AdminList) -> None:
 def _admin_name(row: AdminRow) -> str:
     if absent := row.get("absent"):
         return f"{absent} (not a member)"
-    name = str(row.get("name") or "(not a member)")
-    return f"{name} (this node)" if row.get("self") is True else name
+    name = str(row["name"] or "(not a member)")
+    return f"{name} (this node)" if row["self"] else name
 
 
 @admin.command()
@@ -63,7 +63,7 @@ def add(settings: CliSettings, mesh: str, node: str) -> None:
     """
     node = confirm_id_prefix(settings, mesh, node, "Make {} an admin")
     result = settings.ask(ADMIN_ADD({"mesh": mesh, "node": node}))
-    show_done(settings, result, f"{name_and_id(result.get('admin'), result.get('node'))} is an admin of {mesh}")
+    show_done(settings, result, f"{name_and_id(result['admin'], result['node'])} is an admin of {mesh}")
 
 
 @admin.command()
@@ -86,19 +86,19 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None, yes: b
         warn_of_lost_devices(removal_warnings(settings.ask, mesh, node, undo=undo), yes)
 
     result = settings.ask(ADMIN_REMOVE({"mesh": mesh, "node": node, "undo": undo}))
-    removed = name_and_id(result.get("removed"), result.get("node") or result.get("key"))
+    removed = name_and_id(result["removed"], result["node"] or result["key"])
     show_done(settings, result, f"{removed} is no longer an admin of {mesh}")
 
     # A removal lists the admin's signed changes that stay valid, and that list has a size limit.
     if invalidated := result.get("left_out"):
         reason = "it had signed more documents than a removal can keep valid"
         report("warning", f"{reason}, so the {invalidated} least important are now invalid")
-    for machine in result.get("kept_out", ()):
+    for machine in result["kept_out"]:
         _report_kept_out(mesh, machine)
-    for warning in result.get("warnings", ()):
+    for warning in result["warnings"]:
         if warning["code"] != DEVICES_LOST:  # That was shown before.
             report_with_hint("warning", warning)
-    if tokens := result.get("valid_tokens"):
+    if tokens := result["valid_tokens"]:
         offer_to_cancel(settings, mesh, tokens, may_ask=not yes and may_be_admin(settings.ask, mesh))
 
 

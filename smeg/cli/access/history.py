@@ -85,12 +85,12 @@ def history(settings: CliSettings, mesh: str | None, export_to: Path | None, to_
 
     if export_to is not None:
         with new_file(export_to, PRIVATE) as write:
-            write(orjson.dumps({"smegmesh": FILE_TYPE, "mesh": result.get("mesh"), "documents": result["documents"]}))
+            write(orjson.dumps({"smegmesh": FILE_TYPE, "mesh": result["mesh"], "documents": result["documents"]}))
         file_fields["file"] = str(export_to)
 
     without_documents = {name: value for name, value in result.items() if name != "documents"}
     settings.show({**without_documents, **file_fields}, lambda _: _show_history(result, file_fields))
-    return UNHEALTHY if result.get("missing") or file_fields.get("invalid") else 0
+    return UNHEALTHY if result["missing"] or file_fields.get("invalid") else 0
 
 
 def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:

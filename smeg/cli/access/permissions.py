@@ -16,7 +16,6 @@ from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
 from smeg.commands.members import RoleName
 from smeg.model.devices.device_list import NEVER
 from smeg.model.settings.owners import ordinary_tags, owner_of
-from smeg.steps.granting import change_permissions
 from smeg.steps.removal_impact import removal_warnings
 
 
@@ -60,7 +59,7 @@ def grant(
         request["never_expires"] = True
     elif lasts:
         request["lasts"] = lasts
-    settings.show(change_permissions(settings.ask, request), lambda result: _show_permissions(request, result))
+    settings.show(settings.ask(GRANT(request)), lambda result: _show_permissions(request, result))
 
 
 @click.command()
@@ -97,33 +96,33 @@ def revoke(
 
 def _show_permissions(request: GrantRequest, result: NodePermissions) -> None:
     """Report the new state of those permissions that the request was about."""
-    member = name_and_id(result.get("name"), result.get("node"), result.get("device") is True)
-    if request.get("tags") and "tags" in result:
+    member = name_and_id(result["name"], result["node"], result["device"])
+    if request.get("tags"):
         tags = ", ".join(ordinary_tags(result["tags"])) or "none"
         report("done", f"the tags of {member}: {tags}")
     if request.get("owner"):
-        owner = owner_of(result.get("tags", ()))
+        owner = owner_of(result["tags"])
         report("done", f"{member} belongs to {owner.name}" if owner else f"{member} has no owner")
     if request.get("lasts") or request.get("never_expires"):
         end = f"ends on {local_time(result['ends'])}" if result["ends"] else "is permanent"
         report("done", f"the access of {member} {end}")
 
-    may = "may" if result.get("already") else "may now"
+    may = "may" if result["already"] else "may now"
     if request.get("prefixes"):
         subnets = _permitted_subnets(result)
         report("done", f"{member} {may} share {subnets}" if subnets else f"{member} may not share any subnet")
     if request.get("exit"):
-        verb = may if result.get("exit") is True else "may not"
+        verb = may if result["exit"] else "may not"
         report("done", f"{member} {verb} be an exit node")
     if request.get("role"):
-        role = "a peer" if result.get("role") == "peer" else "only a client"
+        role = "a peer" if result["role"] == "peer" else "only a client"
         report("done", f"{member} {may} be {role}")
 
-    for warning in result.get("warnings", ()):
+    for warning in result["warnings"]:
         report_with_hint("warning", warning)
 
 
 def _permitted_subnets(result: NodePermissions) -> str:
-    prefixes = [str(prefix) for prefix in result.get("prefixes") or ()]
+    prefixes = [str(prefix) for prefix in result["prefixes"]]
     # `::/0` means any subnet. It does not include the permission to be an exit node.
     return "any subnet" if "::/0" in prefixes else ", ".join(prefixes)

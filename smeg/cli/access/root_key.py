@@ -41,13 +41,13 @@ def export_root(settings: CliSettings, mesh: str, file: Path, passphrase_file: s
     """
     with new_file(file, PRIVATE) as write:
         admins = settings.ask(ADMIN_LIST({"mesh": mesh}))
-        if admins.get("root") is not True:
+        if not admins["root"]:
             hint = "run this on the machine that created the mesh"
             raise LocalError("no-root-key", f"the root key of {mesh} is not on this node", hint)
         passphrase = backups.read_passphrase(passphrase_file, confirm=True)
         with backups.state_archive(settings, None) as (archive, _):
-            key = _extract_root_key(archive, str(admins.get("mesh")))
-        write(seal(orjson.dumps({"smegmesh": "root key", "mesh": admins.get("mesh"), "root": key}), passphrase))
+            key = _extract_root_key(archive, str(admins["mesh"]))
+        write(seal(orjson.dumps({"smegmesh": "root key", "mesh": admins["mesh"], "root": key}), passphrase))
     settings.ask(ROOT_EXPORTED({"mesh": mesh}))
     message = f"the root key of {mesh} is in {file}; keep it away from this machine"
     show_done(settings, {"file": str(file), "changed": True}, message)
@@ -88,9 +88,9 @@ def use(settings: CliSettings, file: Path, passphrase_file: str | None) -> None:
     mesh, key = _parse_root_file(backups.decrypt_with_passphrase(ciphertext, passphrase_file), file)
     result = settings.ask(ROOT_USE({"mesh": mesh, "root": key}))
     settings.ask(ROOT_EXPORTED({"mesh": mesh}))  # The file is a copy of the key, so `root forget` may delete it.
-    show_done(settings, result, f"the root key of {result.get('mesh')} is on this node")
+    show_done(settings, result, f"the root key of {result['mesh']} is on this node")
     if settings.machine_format is None:
-        report("next", f"when you are done: `smeg-cli root forget {result.get('mesh')}`")
+        report("next", f"when you are done: `smeg-cli root forget {result['mesh']}`")
 
 
 def _parse_root_file(content: bytes, file: Path) -> tuple[str, str]:

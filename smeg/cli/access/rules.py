@@ -101,7 +101,7 @@ def check(settings: CliSettings, mesh: str, file: str) -> int:
     if result["mistakes"]:
         return UNHEALTHY
     warn_of_lockout(result)
-    if version_conflict := result.get("outdated"):  # The rules have changed since the file's `# version:`.
+    if version_conflict := result["outdated"]:  # The rules have changed since the file's `# version:`.
         report("problem", f"{Path(file).name}: {version_conflict}")
         report("hint", "`smeg-cli rules apply` accepts it only with --replace")
         return UNHEALTHY
@@ -155,7 +155,7 @@ def _try_apply(
 
     is_interactive = not yes and sys.stdin.isatty() and file != "-"
     is_at_terminal = is_interactive and sys.stderr.isatty()
-    offers_rollback = is_at_terminal and result.get("ends_connection") and not arguments.get("trial")
+    offers_rollback = is_at_terminal and result["ends_connection"] and not arguments.get("trial")
     if not yes:
         confirm_risks(result, is_interactive)
     warn_of_lockout(result)
@@ -189,17 +189,17 @@ def _await_and_show(
 
 
 def _show_applied(mesh: str, result: AppliedRules, is_loaded: bool) -> None:
-    version = result.get("version")
+    version = result["version"]
     if result.get("already"):
         report("done", f"the mesh has these rules already: version {version}")
         return
     state = "is in force now" if is_loaded else "is signed, and is being sent to the other members"
     report("done", f"version {version} of the rules {state}")
-    for name in result.get("lost_by", ()):
+    for name in result["lost_by"]:
         report("warning", f"these rules also replace those of {name}, which a concurrent change had overwritten")
     if overwritten := result.get("overwritten"):
         report("note", f"these rules replace version {overwritten}, which is newer than the file's `# version:`")
-    if result.get("trial_until"):
+    if result["trial_until"]:
         report("next", "run `smeg-cli rules confirm` in time, or the rules are rolled back")
         report("hint", f"to undo this now, run `smeg-cli rules undo {mesh}`")
     else:
@@ -219,14 +219,14 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
     current = settings.ask(RULES({"mesh": mesh}))
     if not may_be_admin(settings.ask, mesh):
         raise not_an_admin(settings.ask, current["mesh"])
-    before = current.get("text") or _EXAMPLE
+    before = current["text"] or _EXAMPLE
     version = current["version"]
     name = _save(before)
     while True:
         click.edit(filename=name)
         text = _read_rules(name)
         # Unchanged text is still applied if a name in it now belongs to a reinstalled machine, to rebind the name.
-        needs_applying = text != before or (current.get("gone") and check_rules(settings, mesh, text)["moved"])
+        needs_applying = text != before or (current["gone"] and check_rules(settings, mesh, text)["moved"])
         if not needs_applying:
             os.unlink(name)
             report("done", "nothing was changed")
@@ -321,7 +321,7 @@ def show(settings: CliSettings, mesh: str, lost: bool) -> None:
     """Print the rules as YAML, which `apply` can read."""
     result = settings.ask(RULES({"mesh": mesh}))
     if lost:
-        settings.show({"lost": result.get("lost", [])}, lambda _: _show_lost(result.get("lost", [])))
+        settings.show({"lost": result["lost"]}, lambda _: _show_lost(result["lost"]))
     else:
         settings.show({"version": result["version"], "text": result["text"]}, lambda _: _show_text(result["text"]))
 
@@ -367,7 +367,7 @@ def _show_status(result: RulesInForce) -> None:
         _show_conflict(result)
         return
 
-    rows = result.get("members", [])
+    rows = result["members"]
     enforcing = sum(row["state"] == "enforced" for row in rows)
     summary = f"{enforcing} of {len(rows)} members enforce version {result['version']}, signed by {result['by']}"
     print_labelled("done", summary, "green")

@@ -83,7 +83,7 @@ def confirm_risks(result: CheckedRules, is_interactive: bool) -> None:
 
 
 def warn_of_guests(result: CheckedRules) -> None:
-    gains = result.get("guest_changes", [])
+    gains = result["guest_changes"]
     for row in gains[:_MAX_CHANGES]:
         report("warning", f"guests are not limited: {_sentence(row, 'gain')}")
     if len(gains) > _MAX_CHANGES:
@@ -94,7 +94,7 @@ def warn_of_guests(result: CheckedRules) -> None:
 
 def confirm_guest_access(result: CheckedRules, may_ask: bool, yes: bool) -> bool:
     """Warn of what guests gain without being named, and ask. Returns whether it has asked. Raises `LocalError`."""
-    gains = result.get("guest_changes", [])
+    gains = result["guest_changes"]
     needs_consent = bool(gains) and not yes
     # Other meshes may have used the tag `guest` before it had a meaning, and their scripts must keep working.
     if needs_consent and not may_ask and result.get("replaces_non_guests"):
@@ -109,7 +109,7 @@ def confirm_guest_access(result: CheckedRules, may_ask: bool, yes: bool) -> bool
 
 def confirm_guests_of(settings: CliSettings, mesh: str, change: Literal["remove", "undo"], yes: bool) -> None:
     """`confirm_guest_access` for the removal of the rules, or for the rollback of their trial."""
-    with suppress_codes("unknown-command", "no-trial"):  # The daemon is older, or there is nothing to roll back.
+    with suppress_codes("no-trial"):  # There is nothing to roll back.
         result = settings.ask(RULES_PREVIEW({"mesh": mesh, "change": change}))
         confirm_guest_access(result, can_ask(settings), yes)
 
@@ -119,7 +119,7 @@ def can_ask(settings: CliSettings) -> bool:
 
 
 def warn_of_lockout(result: CheckedRules) -> None:
-    if result.get("ends_connection"):
+    if result["ends_connection"]:
         report("warning", "these rules end your ssh session: no rule allows its connection to this machine")
 
 

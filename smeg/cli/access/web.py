@@ -152,8 +152,7 @@ def remove(settings: CliSettings, name: str) -> None:
     """
     response: RemovedSignIns = _api(settings).request("DELETE", f"/web/sign-ins/{quote(name, safe='')}")
     show_done(settings, response, f"signed out: {_names(response['ended'])}")
-    # A smeg-api of release 1.5 does not send this field.
-    if unchecked := response.get("unchecked"):
+    if unchecked := response["unchecked"]:
         names = _names(unchecked)
         report("warning", f"smeg-node did not say whether these sign-ins belong to the same machine: {names}")
         report("hint", "see `smeg-cli web list`, and remove them by their ids")

@@ -156,7 +156,7 @@ def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[t
     else:
         # A compromised daemon could name any file on this host, so open it with the daemon's own privileges.
         archive = as_user(_user_of_daemon(settings), lambda: _read_and_remove(Path(response["archive"])), result=bytes)
-        yield archive, lambda: settings.ask(BACKUP_WRITTEN({"meshes": response.get("meshes", [])}))
+        yield archive, lambda: settings.ask(BACKUP_WRITTEN({"meshes": response["meshes"]}))
         return
     folder = load_config(config_file).state_dir
     archive, meshes = as_owner(folder, lambda: _archive_without_daemon(folder), result=tuple[bytes, frozenset[str]])

@@ -105,10 +105,10 @@ def reload(settings: CliSettings) -> None:
 
 
 def _show_reloaded(result: Reloaded) -> None:
-    for warning in result.get("warnings", ()):
+    for warning in result["warnings"]:
         report("warning", warning)
-    changed = " ".join(result.get("changed", ()))
-    restart = " ".join(result.get("restart", ()))
+    changed = " ".join(result["changed"])
+    restart = " ".join(result["restart"])
     report("done", f"changed: {changed}" if changed else "nothing has changed")
     if restart:
         report("hint", f"run `smeg-cli service restart` to apply {restart}")

@@ -142,7 +142,7 @@ def _await_daemon(ask: Ask, manager: Service) -> None:
         with suppress_codes(*DAEMON_ABSENT, "timeout"):
             status = ask(STATUS({}))
             # Port 0 means not bound yet: the daemon may still find that its gossip port is in use, and exit.
-            is_binding = "gossip" in status and status["gossip"].get("port") == 0
+            is_binding = status["gossip"]["port"] == 0
             if not is_binding:
                 return
         if problem := manager.startup_failure():

@@ -34,22 +34,22 @@ def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
         if check.record_response(convergence) or not wait:
             break
     else:
-        names = names_of(convergence.get("lacking", [])) or "no member answers"
+        names = names_of(convergence["lacking"]) or "no member answers"
         hint = f"see `smeg-cli members {mesh}`, or wait longer with --timeout"
         raise LocalError("not-converged", f"some members are still out of date after {timeout:g} s: {names}", hint)
     settings.show(convergence, _show_convergence)
-    return 0 if convergence.get("converged") is True else UNHEALTHY
+    return 0 if convergence["converged"] else UNHEALTHY
 
 
 def _show_convergence(convergence: Convergence) -> None:
-    checked = convergence.get("heard")
-    alive = convergence.get("alive")
-    agreeing = convergence.get("agreeing")
-    checked_all = convergence.get("whole") is True
+    checked = convergence["heard"]
+    alive = convergence["alive"]
+    agreeing = convergence["agreeing"]
+    checked_all = convergence["whole"]
     unchecked_note = "" if checked_all else f"; {alive} members are online, and the rest were not checked"
-    if convergence.get("converged") is True:
+    if convergence["converged"]:
         report("done", f"all {checked} members that were checked are up to date{unchecked_note}")
         return
     report("lacking", f"{agreeing} of {checked} members that were checked are up to date{unchecked_note}")
-    for row in convergence.get("lacking", []):  # The members whose state digest differs from this node's.
-        report("lacking", str(row.get("name")))
+    for row in convergence["lacking"]:  # The members whose state digest differs from this node's.
+        report("lacking", row["name"])

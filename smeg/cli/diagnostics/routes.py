@@ -25,20 +25,20 @@ def show_routes(result: RouteList) -> None:
         "MESH": "mesh",
         "PREFIX": "prefix",
         "VIA": "via",
-        "PATH": lambda row: _chain(row.get("path")),
-        "BRIDGES": lambda row: _chain(row.get("bridges")),
+        "PATH": lambda row: _chain(row["path"]),
+        "BRIDGES": lambda row: _chain(row["bridges"]),
         "STATE": "state",
         "PARTS": "parts",  # The subnets of a load-balanced prefix that use this route.
         "REASON": "rule",
     }
-    show_rows(result.get("routes", []), columns, optional=("PARTS", "BRIDGES", "PATH", "MESH"))
+    show_rows(result["routes"], columns, optional=("PARTS", "BRIDGES", "PATH", "MESH"))
 
 
 def show_advertised(result: RouteList) -> None:
     """Print the routes that this node advertises. BEHIND names the subnet router or exit node that originates one."""
-    if rows := result.get("offers", []):
+    if rows := result["offers"]:
         columns = {"INTO": "mesh", "PREFIX": "prefix"}
-        show_rows(rows, {**columns, "THROUGH": lambda row: _chain(row.get("path")), "BEHIND": "behind"})
+        show_rows(rows, {**columns, "THROUGH": lambda row: _chain(row["path"]), "BEHIND": "behind"})
     else:
         click.echo("this node advertises nothing", err=True)
 
@@ -69,16 +69,16 @@ def show_plan(result: InterfacePlan) -> None:
         "PUBLIC KEY": "public_key",
         "ENDPOINT": "endpoint",
         "ALLOWED IPS": "allowed_ips",
-        "KEEPALIVE": lambda row: str(row.get("keepalive") or "off"),
+        "KEEPALIVE": lambda row: str(row["keepalive"] or "off"),
     }
-    show_rows(result.get("peers", []), columns)
-    if result.get("changes", []):
+    show_rows(result["peers"], columns)
+    if result["changes"]:
         click.echo("\nnot yet applied:")
         show_changes(result)
 
 
 def show_changes(result: InterfacePlan) -> None:
-    if rows := result.get("changes", []):
+    if rows := result["changes"]:
         show_rows(rows, {"OPERATION": "operation", "ON": "subject", "GAINS": "gains", "LOSES": "loses"})
     else:
         click.echo("nothing would change", err=True)

@@ -7,7 +7,6 @@ The daemon signs a token. A short code is a one-time password with which the new
 from __future__ import annotations
 
 import shlex
-import sys
 from collections.abc import Mapping
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -144,7 +143,7 @@ def _print_token(settings: CliSettings, request: InviteRequest) -> None:
     settings.show({"token": created["token"], "changed": True}, lambda _: click.echo(created["token"]))
     _explain_end(settings, created)
     if settings.machine_format is None:
-        _explain_token(request["mesh"], created.get("id"), request["uses"], request["expires"])
+        _explain_token(request["mesh"], created["id"], request["uses"], request["expires"])
         report("next", "save the token in a file on the new machine, and run `smeg-cli up FILE` there")
         report("hint", "`smeg-cli invite --code` prints a short code that you can type instead")
 
@@ -159,35 +158,32 @@ def _write_token(
     show_done(settings, {"file": str(path), "changed": True}, f"the token is in {path}; delete the file after use")
     _explain_end(settings, created)
     if settings.machine_format is None:
-        _explain_token(request["mesh"], created.get("id"), request["uses"], request["expires"])
+        _explain_token(request["mesh"], created["id"], request["uses"], request["expires"])
         report("next", f"copy the file to the new machine, and run `smeg-cli up {shlex.quote(path.name)}` there")
 
 
-def _explain_token(mesh: str, token_id: str | None, uses: int, expires: int) -> None:
+def _explain_token(mesh: str, token_id: str, uses: int, expires: int) -> None:
     machines = "1 machine" if uses == 1 else f"{uses} machines"
     report("note", f"keep the token secret: {machines} can join with it, and it expires in {duration_text(expires)}")
-    if token_id:
-        command = shlex.join(["smeg-cli", "cancel-token", mesh, token_id])
-        report("note", f"its ID is {token_id}; to cancel it, run `{command}`")
+    command = shlex.join(["smeg-cli", "cancel-token", mesh, token_id])
+    report("note", f"its ID is {token_id}; to cancel it, run `{command}`")
 
 
 def _explain_end(settings: CliSettings, created: NewToken) -> None:
     if "ends" in created and settings.machine_format is None:
         report("note", f"the access ends on {local_time(created['ends'])}; `smeg-cli grant --lasts` extends it")
-    for warning in created.get("warnings", ()):
+    for warning in created["warnings"]:
         report_with_hint("warning", warning)
 
 
 def _print_code(settings: CliSettings, admission: AdmissionArguments, qr: bool) -> None:
     code, created, note = new_join_code(settings.ask, admission, settings.socket)
-    is_token = isinstance(code, str)  # It is too long to print twice.
-    text = f"sudo smeg-cli up {code}" if is_token and sys.stdout.isatty() else str(code)
-    settings.show({"code": str(code), "seconds": CODE_SECONDS, "changed": True}, lambda _: click.echo(text))
+    settings.show({"code": str(code), "seconds": CODE_SECONDS, "changed": True}, lambda _: click.echo(str(code)))
     _explain_end(settings, created)
     if settings.machine_format is None:
-        if qr and not is_token:
+        if qr:
             print_qr_code(str(code))
-        command = with_sudo(f"smeg-cli up {'TOKEN' if is_token else code}")
+        command = with_sudo(f"smeg-cli up {code}")
         report("next", f"on the other machine: {command}")
         report("hint", "the code works once, for ten minutes, while this machine is running")
         if note:
@@ -208,13 +204,13 @@ def list_tokens(settings: CliSettings, mesh: str, everything: bool) -> None:
 
 
 def _uses_text(token: Mapping[str, Any]) -> str:
-    used_by = token.get("used_by") or ()
-    used = token.get("used", len(used_by))
+    """Only the admin that has created a token knows how many uses it has."""
+    used = token.get("used", 0)
     return f"{used} of {token.get('uses', '?')}"
 
 
 def _show_tokens(result: Tokens) -> None:
-    rows: list[Mapping[str, Any]] = [*result["tokens"], *result.get("other_tokens", ())]
+    rows: list[Mapping[str, Any]] = [*result["tokens"], *result["other_tokens"]]
     columns: dict[str, Cell[Mapping[str, Any]]] = {
         "TOKEN": "id",
         "STATE": "state",
@@ -243,4 +239,4 @@ def cancel_token(settings: CliSettings, mesh: str, token: str) -> None:
     Nobody can join with the token any more. Nodes that have already joined stay members.
     """
     result = settings.ask(CANCEL_TOKEN({"mesh": mesh, "token": token}))
-    show_done(settings, result, f"nobody can join {mesh} with the token {result.get('id')} any more")
+    show_done(settings, result, f"nobody can join {mesh} with the token {result['id']} any more")

@@ -26,9 +26,9 @@ def handle_mesh_name_conflict(settings: CliSettings, token: str) -> None:
     except LocalError:
         # The daemon will report what is wrong with the token.
         return
-    for mesh in settings.ask(LIST_MESHES({})).get("meshes", []):
-        is_namesake = mesh.get("name") == invitation.name and mesh["id"] != invitation.mesh
-        has_other_members = mesh.get("members", 0) > 1
+    for mesh in settings.ask(LIST_MESHES({}))["meshes"]:
+        is_namesake = mesh["name"] == invitation.name and mesh["id"] != invitation.mesh
+        has_other_members = mesh["members"] > 1
         if is_namesake and has_other_members:
             _warn_and_offer_to_leave(settings, mesh, invitation)
 
@@ -36,9 +36,9 @@ def handle_mesh_name_conflict(settings: CliSettings, token: str) -> None:
 def _warn_and_offer_to_leave(settings: CliSettings, mesh: MeshRow, invitation: Token) -> None:
     name = mesh["name"]
     short_id = mesh["id"][:SHORT_ID_LENGTH]
-    problems = settings.ask(STATUS({"mesh": mesh["id"]})).get("problems", [])
+    problems = settings.ask(STATUS({"mesh": mesh["id"]}))["problems"]
     # An isolated node counts the others as alive for a while, so check its problems too.
-    is_isolated = mesh.get("alive", 0) <= 1 or any(problem["code"] == NO_PEER.code for problem in problems)
+    is_isolated = mesh["alive"] <= 1 or any(problem["code"] == NO_PEER.code for problem in problems)
     isolation_note = ", in which no other member answers" if is_isolated else ""
     report("warning", sanitise(
         f"this machine is already in another mesh called {name} ({short_id}){isolation_note}. The invitation is for a "

@@ -32,7 +32,7 @@ def show_meshes(result: MeshList) -> None:
         "LEADER": lambda row: str(row.get("leader_name") or short_id(row, "leader")),
         "STATE": "state",
     }
-    show_rows(result.get("meshes", []), columns, optional=("LEADER", "ID"))
+    show_rows(result["meshes"], columns, optional=("LEADER", "ID"))
 
 
 @click.command("leave-mesh")
@@ -81,7 +81,7 @@ def _show_accepted(result: AcceptedLoss) -> None:
 
 
 def show_membership(result: JoinedMesh, ipv4: str | None = None) -> None:
-    mesh: Row = result.get("mesh", {})
+    mesh: Row = result["mesh"]
     fields = [*labelled_fields(mesh, "name", "id"), *labelled_fields(result, "address")]
     if ipv4:
         fields.append(("ipv4", ipv4))

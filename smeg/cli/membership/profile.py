@@ -75,7 +75,7 @@ def put_alias(settings: CliSettings, mesh: str, alias: str) -> None:
     outcome = f"is now also called {label_or_text(alias)}" if alias else "no longer has an alias"
     result = settings.ask(PUT_ALIAS({"mesh": mesh, "alias": alias}))
     show_done(settings, result, f"this node {outcome} in {mesh}")
-    if alias and result.get("replaced") and settings.machine_format is None:
+    if alias and result["replaced"] and settings.machine_format is None:
         report("note", f"this replaces the alias {result['replaced']}, because a node has only one alias")
         report("hint", "an admin can give it more names with `smeg-cli name add NAME NODE`")
 

@@ -34,7 +34,7 @@ def warn_of_lost_devices(warnings: Sequence[ProblemRow], yes: bool = False) -> N
 
 
 def _warn_and_pause(losses: Sequence[ProblemRow], yes: bool) -> None:
-    """At a terminal, pause for Ctrl-C. A prompt would hang scripts that were written for earlier releases."""
+    """At a terminal, pause for Ctrl-C. A prompt would hang scripts that run there."""
     for loss in losses:
         report_with_hint("warning", loss)
     if losses and not yes and sys.stdin.isatty():

@@ -51,7 +51,7 @@ def ip(settings: CliSettings, name: str | None, only_ipv4: bool, only_ipv6: bool
     if only_ipv4 and only_ipv6:
         raise click.UsageError("give either -4 or -6")
     details = settings.ask(SHOW({"name": name, "mesh": mesh}))
-    if problem := details.get("problem"):
+    if problem := details["problem"]:
         raise LocalError(problem["code"], problem["message"], problem["hint"])
 
     ipv4 = None if only_ipv6 else details["ipv4"]
@@ -105,12 +105,12 @@ def show_details(details: Details) -> None:
 
 
 def _record_fields(row: NameRow) -> Fields:
-    has_site = row["site"] and not row.get("served_by")  # A site names the location of a shared subnet.
+    has_site = row["site"] and not row["served_by"]  # A site names the location of a shared subnet.
     site = f" at {row['site']}" if has_site else ""
     return {
         "dns record": row["name"],
         "points to": None if row["forwarded"] else row["target"] + site,
-        "served by": ", ".join(row.get("served_by", [])),
+        "served by": ", ".join(row["served_by"]),
         "forwarded to": " and ".join(row["servers"]) + site if row["forwarded"] else None,
         "on this host": _RECORD_STATES.get(row["state"], row["state"]),
     }
@@ -132,7 +132,7 @@ def _member_fields(row: MemberRow) -> Fields:
         "services": ", ".join(services),
         "shares": ", ".join(row["shares"]),
         "offers": "an exit node" if row["exit"] else None,
-        "access ends": local_time(row.get("ends")),
+        "access ends": local_time(row["ends"]),
         "may": ", ".join(permissions),
         "role": f"{row['role']}: {row['role_reason']}" if row["role_reason"] else row["role"],
         "is": ", ".join(flag for flag, applies in flags if applies),
@@ -154,7 +154,7 @@ def _device_fields(row: DeviceRow) -> Fields:
         "served by": row["via"] if row["via"] != row["first_peer"] else None,
         "exit": "its peer" if row["uses_exit"] else None,
         "expires": local_time(row["expires"]),
-        "access ends": local_time(row.get("ends")),
+        "access ends": local_time(row["ends"]),
         "needs a new file": "; ".join(row["outdated"]),
     }
 

@@ -33,7 +33,7 @@ from smeg.cli.output import (
     terminal_width,
 )
 from smeg.cli.parameters import mesh_argument, one_of
-from smeg.cli.program import report, with_settings
+from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.members import (
     MEMBERS,
@@ -46,7 +46,6 @@ from smeg.commands.members import (
     PathFields,
 )
 from smeg.commands.values import NEVER
-from smeg.errors import absent_unknown_error
 from smeg.model.settings.owners import ordinary_tags
 
 STATES = get_args(MemberState)
@@ -94,14 +93,6 @@ def _members_in(settings: CliSettings, request: MembersRequest, states: Sequence
     if states and set(states) <= set(STATES):
         return settings.ask(MEMBERS({**request, "state": cast("list[MemberState]", list(states))}))
     result = settings.ask(MEMBERS(request))
-    if "absent" not in result:
-        outdated = absent_unknown_error()
-        if request.get("all"):
-            raise outdated
-        if request.get("owner") and not states:  # Such a daemon knows `--owner`, so the command must not fail.
-            report("warning", outdated.problem.message)
-            report("hint", outdated.problem.hint)
-
     if states:
         result["expired"] = []
         result["absent"] = []
@@ -111,12 +102,12 @@ def _members_in(settings: CliSettings, request: MembersRequest, states: Sequence
 
 
 def _is_in_state(row: MemberRow | DeviceRow, states: Sequence[str]) -> bool:
-    return row["state"] in states or row.get("presence") in states
+    return row["state"] in states or row["presence"] in states
 
 
 def _show_overview(result: MemberList) -> None:
     """Print one line per member and device. STATE and PATH share a cell, so an offline member's state can use both."""
-    rows: list[MemberRow | DeviceRow] = [*result.get("members", []), *result.get("statics", [])]
+    rows: list[MemberRow | DeviceRow] = [*result["members"], *result["statics"]]
     if not rows:
         show_members(result)
         return
@@ -137,7 +128,7 @@ def _show_overview(result: MemberList) -> None:
         else:
             name = f"{name} (device)"
             path = f"via {cell_text(row, 'via')}"
-        has_path = row.get("presence") not in ("offline", "disabled")
+        has_path = row["presence"] not in ("offline", "disabled")
         state_and_path = f"{state:{width}}  {path}".rstrip() if has_path else state
         lines.append([name, cell_text(row, address_field), state_and_path, _tags(row)])
 
@@ -150,15 +141,15 @@ def _show_overview(result: MemberList) -> None:
 
 
 def _show_absent(result: MemberList) -> None:
-    if rows := result.get("absent"):
+    if rows := result["absent"]:
         click.echo()
         show_rows_unwrapped(rows, _ABSENT_COLUMNS)
 
 
 def _expiry(row: MemberRow | DeviceRow) -> int | None:
     """A device may also have a final expiry, from `--expires`."""
-    final = cast("DeviceRow", row).get("expires", NEVER) if "first_peer" in row else NEVER
-    earlier = min(row.get("ends") or NEVER, final)
+    final = cast("DeviceRow", row)["expires"] if "first_peer" in row else NEVER
+    earlier = min(row["ends"] or NEVER, final)
     return earlier if earlier < NEVER else None
 
 
@@ -172,7 +163,7 @@ def _end_footnotes(rows: Sequence[MemberRow | DeviceRow]) -> Iterator[str]:
 
 
 def _expired_footnotes(result: MemberList) -> Iterator[str]:
-    for row in result.get("expired", ()):
+    for row in result["expired"]:
         yield f"access expired on {local_time(row['ends'])}: {name_and_id(row['name'], row['node'])}"
 
 
@@ -183,10 +174,10 @@ def _show_footnotes(footnotes: Sequence[str]) -> None:
 
 def presence_text(row: MemberRow | DeviceRow, in_full: bool = True) -> str:
     """Whether a member or device is online or, for an online member that does not work, the reason."""
-    presence = row.get("presence")
-    condition = row.get("condition")
-    last_seen = row.get("last_seen")
-    ends = row.get("ends")
+    presence = row["presence"]
+    condition = row["condition"]
+    last_seen = row["last_seen"]
+    ends = row["ends"]
     if presence == "offline" and last_seen:
         age = rough_duration(time.time() - last_seen)
         return f"offline, last seen {age} ago" if in_full else f"offline, {age} ago"
@@ -194,8 +185,6 @@ def presence_text(row: MemberRow | DeviceRow, in_full: bool = True) -> str:
         return "expired"
     if presence == "online" and condition == "unreachable":
         return "unreachable"
-    if presence is None:  # An older daemon reports no presence.
-        return cell_text(row, "state")
     is_member = "node" in row  # The state of a device is that of its peer.
     if is_member and condition in ("daemon-down", "quarantined"):
         return cell_text(row, "state")
@@ -203,7 +192,7 @@ def presence_text(row: MemberRow | DeviceRow, in_full: bool = True) -> str:
 
 
 def _short_path(row: MemberRow) -> str:
-    if row.get("self"):
+    if row["self"]:
         return "this machine"
     return " ".join(_path_words(row)) if "path" in row else relay_names(row)
 
@@ -211,26 +200,26 @@ def _short_path(row: MemberRow) -> str:
 def _tags(row: MemberRow | DeviceRow | AbsentMachine) -> str:
     """The owner comes first, as the rules name it."""
     owner = [f"user:{row['owner']}"] if "owner" in row else []
-    return ",".join([*owner, *ordinary_tags(row.get("tags", ()))])
+    return ",".join([*owner, *ordinary_tags(row["tags"])])
 
 
 def _state(row: MemberRow | DeviceRow) -> str:
-    """In a pipe, the state keeps its name from earlier releases, for scripts."""
+    """In a pipe, this is the JSON field `state`, which scripts rely on."""
     return presence_text(row) if sys.stdout.isatty() else cell_text(row, "state")
 
 
 def show_members(result: MemberList) -> None:
-    rows = sorted(result.get("members", []), key=lambda row: cell_text(row, "name"))
+    rows = sorted(result["members"], key=lambda row: cell_text(row, "name"))
     if rows:
         columns = dict(_MEMBER_COLUMNS)
         for title, field in _OPTIONAL_COLUMNS.items():
             if not any(row.get(field) for row in rows):
                 del columns[title]
         show_rows_unwrapped(rows, columns)
-    elif not (result.get("statics") or result.get("expired") or result.get("absent")):
+    elif not (result["statics"] or result["expired"] or result["absent"]):
         click.echo("no members", err=True)
-    _show_footnotes([*_footnotes(rows), *_end_footnotes(result.get("statics", [])), *_expired_footnotes(result)])
-    if devices := result.get("statics", []):
+    _show_footnotes([*_footnotes(rows), *_end_footnotes(result["statics"]), *_expired_footnotes(result)])
+    if devices := result["statics"]:
         click.echo()
         show_rows_unwrapped(devices, _DEVICE_COLUMNS if sys.stdout.isatty() else _PIPED_DEVICE_COLUMNS)
     _show_absent(result)
@@ -238,7 +227,7 @@ def show_members(result: MemberList) -> None:
 
 def _footnotes(rows: Sequence[MemberRow]) -> Iterator[str]:
     """Footnotes for values that are too rare for a column."""
-    clients = [row for row in rows if row.get("role") == "client" and row.get("role_reason")]
+    clients = [row for row in rows if row["role"] == "client" and row["role_reason"]]
     for reason in sorted({cell_text(row, "role_reason") for row in clients}):
         names = names_of(row for row in clients if cell_text(row, "role_reason") == reason)
         yield f"client because {reason}: {names}"
@@ -291,19 +280,19 @@ _MEMBER_COLUMNS: Mapping[str, Cell[MemberRow]] = {
     "STATE": _state,
     # The marks "self" and "leader" have no heading.
     "": lambda row: ",".join(mark for mark in ("self", "leader") if row.get(mark) is True),
-    # Older daemons only report the peers through which a client is reached.
+    # Without a path, show the peers through which a client is reached.
     "PATH": lambda row: path_text(row) if "path" in row else relay_names(row),
     "ENDPOINTS": "endpoints",
-    "HANDSHAKE": lambda row: ago(row.get("handshake_age")),
-    "RECEIVED": lambda row: size_text(row.get("received")),
-    "SENT": lambda row: size_text(row.get("sent")),
-    "ADMITTED BY": lambda row: cell_text(row.get("admitted_by") or {}, "name"),
+    "HANDSHAKE": lambda row: ago(row["handshake_age"]),
+    "RECEIVED": lambda row: size_text(row["received"]),
+    "SENT": lambda row: size_text(row["sent"]),
+    "ADMITTED BY": lambda row: cell_text(row["admitted_by"] or {}, "name"),
     "PRESHARED KEY": _preshared_key_age,
     "IPV4": "ipv4",
     "VERSION": "version",
-    "DEAD SINCE": lambda row: local_time(row.get("dead_since")),
+    "DEAD SINCE": lambda row: local_time(row["dead_since"]),
     "TAGS": _tags,
-    "ACCESS ENDS": lambda row: local_time(row.get("ends")),
+    "ACCESS ENDS": lambda row: local_time(row["ends"]),
 }
 _OPTIONAL_COLUMNS = {
     "ALIAS": "alias", "IPV4": "ipv4", "VERSION": "version", "DEAD SINCE": "dead_since", "ACCESS ENDS": "ends",
@@ -314,9 +303,9 @@ _DEVICE_COLUMNS: Mapping[str, Cell[DeviceRow]] = {
     "ADDRESS": "address",
     "STATE": _state,
     "VIA": "via",
-    "HANDSHAKE": lambda row: ago(row.get("handshake_age")),
-    "RECEIVED": lambda row: size_text(row.get("received")),
-    "SENT": lambda row: size_text(row.get("sent")),
+    "HANDSHAKE": lambda row: ago(row["handshake_age"]),
+    "RECEIVED": lambda row: size_text(row["received"]),
+    "SENT": lambda row: size_text(row["sent"]),
     "TAGS": _tags,
 }
 _PIPED_DEVICE_COLUMNS: Mapping[str, Cell[DeviceRow]] = {**_DEVICE_COLUMNS, "PRESENCE": "presence"}

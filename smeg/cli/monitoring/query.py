@@ -29,7 +29,7 @@ def query_mesh(settings: CliSettings, mesh: str, expression: str) -> None:
 
         smeg-cli query-mesh paris "[?state=='alive'].name"
     """
-    result = search(expression, settings.ask(MEMBERS({"mesh": mesh})).get("members", []))
+    result = search(expression, settings.ask(MEMBERS({"mesh": mesh}))["members"])
     if settings.format == TABLE and not settings.json:
         _show_result(result)
     else:

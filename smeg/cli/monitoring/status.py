@@ -61,20 +61,20 @@ def status(settings: CliSettings, mesh: str | None) -> int:
 
             warn_of_kill_switch()
         raise
-    if settings.machine_format is not None and result.get("problems"):
+    if settings.machine_format is not None and result["problems"]:
         # `smeg-cli upgrade` reads this output, and rolls back on any new problem. So problems that only the new version
         # can detect move to another field. Imported late: it loads the catalogue of problems.
         from smeg.steps.upgrade_status import separate_newly_checked_problems
 
         result = separate_newly_checked_problems(result)
     settings.show(result, show_status)
-    return 0 if result.get("healthy") is True else UNHEALTHY
+    return 0 if result["healthy"] else UNHEALTHY
 
 
 def show_status(result: Status) -> None:
-    """A terminal gets the mesh fields first. A pipe keeps the order and the table of earlier releases, for scripts."""
+    """A terminal gets the mesh fields first. A pipe gets a fixed order and a table, which scripts rely on."""
     is_terminal = sys.stdout.isatty()
-    state = "healthy" if result.get("healthy") is True else "not healthy"
+    state = "healthy" if result["healthy"] else "not healthy"
     head = [("state", state), *labelled_fields(result, "name")]
     mesh_fields = list(_mesh_fields(result, is_terminal))
     daemon_fields = list(_daemon_fields(result, is_terminal))
@@ -83,18 +83,18 @@ def show_status(result: Status) -> None:
     else:
         show_fields([*head, *daemon_fields, *mesh_fields])
 
-    _show_problems(result.get("problems", []), "problem", "red")
-    _show_problems(result.get("notes", []), "note", "yellow")
+    _show_problems(result["problems"], "problem", "red")
+    _show_problems(result["notes"], "note", "yellow")
 
-    meshes = result.get("meshes", [])
+    meshes = result["meshes"]
     if meshes and not is_terminal:
         columns = dict(_MESH_COLUMNS)
-        if any(row.get("via") for row in meshes):
+        if any(row["via"] for row in meshes):
             columns["VIA"] = relay_names
         click.echo()
         show_rows(meshes, columns)
 
-    failing = [row for row in result.get("actors", []) if row.get("state") != "running" or row.get("last_error")]
+    failing = [row for row in result["actors"] if row["state"] != "running" or row["last_error"]]
     if failing:
         click.echo()
         show_rows(failing, {"NAME": "name", "STATE": "state", "RESTARTS": "restarts", "LAST ERROR": "last_error"})
@@ -102,15 +102,15 @@ def show_status(result: Status) -> None:
 
 def _show_problems(problems: Sequence[ProblemRow], label: str, colour: str) -> None:
     for problem in problems:
-        code = f" [{problem['code']}]" if problem.get("code") else ""
+        code = f" [{problem['code']}]" if problem["code"] else ""
         print_labelled(label, cell_text(problem, "message") + code, colour)
-        if problem.get("hint"):
+        if problem["hint"]:
             print_labelled("hint".rjust(len(label)), cell_text(problem, "hint"), "cyan")
 
 
 def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:
     """The labels and values about meshes. Keep labels to 7 characters: scripts may rely on the values' column."""
-    meshes = result.get("meshes", [])
+    meshes = result["meshes"]
     if not meshes:
         yield "mesh", "none"
     for row in meshes:
@@ -120,22 +120,20 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
         for label, field in _ADDRESS_FIELDS.items():
             if row.get(field):
                 yield label, cell_text(row, field)
-        if row.get("members"):
+        if row["members"]:
             yield "online", _online_text(row)
-        if is_terminal and row.get("admins"):
+        if is_terminal and row["admins"]:
             # While an admin is online, the daemon leaves out those that are offline.
             yield "admin", f"{', '.join(row['admins'])} (`smeg-cli admin list {name}` lists all)"
 
-    # An older daemon does not say whether it uses an exit node.
-    if "exit" in result:
-        yield from _exit_fields(result["exit"])
-    for advertised in result.get("offers", []):
+    yield from _exit_fields(result["exit"])
+    for advertised in result["offers"]:
         network = cell_text(advertised, "network")
         label, text = ("offers", "an exit node") if network == _DEFAULT_ROUTE else ("shares", network)
-        if not advertised.get("active"):
+        if not advertised["active"]:
             text += " (not available to the members now)"
         yield label, text
-    for service in result.get("service_addresses", []):
+    for service in result["service_addresses"]:
         yield "service", _service_text(service)
 
 
@@ -146,10 +144,10 @@ def _service_text(service: ServiceInUse) -> str:
 
 
 def _online_text(mesh: MeshRow) -> str:
-    members_online = mesh.get("online", mesh.get("alive"))
+    members_online = mesh["online"]
     text = _count_text(members_online, mesh["members"], "member")
-    if mesh.get("devices"):
-        text += ", " + _count_text(mesh.get("devices_online"), mesh["devices"], "device")
+    if mesh["devices"]:
+        text += ", " + _count_text(mesh["devices_online"], mesh["devices"], "device")
     return text
 
 
@@ -160,7 +158,7 @@ def _count_text(online: object, total: object, noun: str) -> str:
 
 def _exit_fields(exit_: ExitStatus | None) -> Iterator[tuple[str, str]]:
     yield "exit", _exit_text(exit_)
-    if exit_ is not None and exit_.get("exceptions"):  # A daemon of 1.8.0 does not have the field.
+    if exit_ is not None and exit_["exceptions"]:
         yield "except", exceptions_text(exit_["exceptions"])
 
 
@@ -177,8 +175,8 @@ def _exit_text(exit_: ExitStatus | None) -> str:
 def _daemon_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:
     yield "node", short_id(result, "node") if is_terminal else cell_text(result, "node")
     yield from labelled_fields(result, "version")
-    yield "uptime", duration_text(result.get("uptime"))
-    if gossip := result.get("gossip"):
+    yield "uptime", duration_text(result["uptime"])
+    if gossip := result["gossip"]:
         yield "gossip", _gossip_text(gossip)
     if userspace := result.get("userspace"):
         yield "proxy", f"{userspace['proxy'] or 'not open'} (SOCKS5 and HTTP; userspace networking)"
@@ -186,10 +184,10 @@ def _daemon_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str
         yield "forward", ", ".join(userspace["forwards"]) or "none"
     if dns := result.get("names"):
         yield "names", _dns_text(dns)
-    for row in result.get("meshes", []):
-        if row.get("role_reason"):
+    for row in result["meshes"]:
+        if row["role_reason"]:
             yield "role", f"{cell_text(row, 'role')} in {cell_text(row, 'name')}: {cell_text(row, 'role_reason')}"
-        if is_terminal and row.get("via"):
+        if is_terminal and row["via"]:
             yield "via", f"{relay_names(row)} in {cell_text(row, 'name')}"
 
 
@@ -200,9 +198,9 @@ def _gossip_text(gossip: GossipStatus) -> str:
 
 
 def _dns_text(dns: DnsStatus) -> str:
-    addresses = cell_text(dns, "served") if dns.get("served") else "no address"
+    addresses = cell_text(dns, "served") if dns["served"] else "no address"
     text = f"at {addresses}, {cell_text(dns, 'queries')} queries"
-    return f"{text}, {dns['dropped']} dropped" if dns.get("dropped") else text
+    return f"{text}, {dns['dropped']} dropped" if dns["dropped"] else text
 
 
 @click.command()
@@ -212,4 +210,4 @@ def metrics(settings: CliSettings) -> None:
 
     `smeg-cli manual metrics` explains each metric.
     """
-    settings.show(settings.ask(METRICS({})), lambda result: click.echo(str(result.get("text", "")), nl=False))
+    settings.show(settings.ask(METRICS({})), lambda result: click.echo(result["text"], nl=False))

@@ -287,7 +287,7 @@ def list_(settings: CliSettings, mesh: str) -> None:
 
 
 def _show_devices(result: DeviceList) -> None:
-    rows = sorted(result.get("devices", []), key=lambda row: cell_text(row, "name"))
+    rows = sorted(result["devices"], key=lambda row: cell_text(row, "name"))
     if not rows:
         report("note", "no peer serves a device; `smeg-cli device add NAME` adds one")
         report("hint", "`smeg-cli members --all` lists the devices whose peer is absent or has become a client")
@@ -300,25 +300,24 @@ def _show_devices(result: DeviceList) -> None:
     show_rows(rows, columns, optional=("ADDRESS", "SENT", "RECEIVED", "EXPIRES", "TAGS", "EXIT"))
 
     for row in rows:
-        for reason in row.get("outdated", ()):
+        for reason in row["outdated"]:
             report("note", f"{row['name']} needs a new file: {reason}")
-    if any(row.get("outdated") for row in rows):
+    if any(row["outdated"] for row in rows):
         report("hint", "for a new file, run `smeg-cli device renew NAME` on its peer or an admin")
 
 
 def _last_connected(row: DeviceRow) -> str:
-    if row.get("disabled"):
-        return "expired" if (row.get("ends") or NEVER) <= time.time() else "disabled"
-    if row.get("connected"):
+    if row["disabled"]:
+        return "expired" if (row["ends"] or NEVER) <= time.time() else "disabled"
+    if row["connected"]:
         return "now"
-    if last := row.get("last_connected"):
+    if last := row["last_connected"]:
         return ago(max(0, time.time() - last))
-    # The peer of a device without an IPv4 address may run an older release, which does not report connections.
-    return "never" if row.get("ipv4") or row.get("state") == "never-connected" else ""
+    return "never"
 
 
 def _expiry_text(row: DeviceRow) -> str:
-    end = min(row.get("expires", 0), row.get("ends") or NEVER)
+    end = min(row["expires"], row["ends"] or NEVER)
     return "never" if end == NEVER else local_time(end)
 
 
@@ -328,13 +327,13 @@ _COLUMNS: Mapping[str, Cell[DeviceRow]] = {
     "ADDRESS": "address",
     "VIA": "via",
     "SPARE": "spare",
-    "EXIT": lambda row: "yes" if row.get("uses_exit") else "",
+    "EXIT": lambda row: "yes" if row["uses_exit"] else "",
     "OWNER": "owner",
-    "TAGS": lambda row: cell_text({"tags": ordinary_tags(row.get("tags", ()))}, "tags"),
+    "TAGS": lambda row: cell_text({"tags": ordinary_tags(row["tags"])}, "tags"),
     "CONNECTED": _last_connected,
     "EXPIRES": _expiry_text,
-    "RECEIVED": lambda row: size_text(row.get("received") or None),
-    "SENT": lambda row: size_text(row.get("sent") or None),
+    "RECEIVED": lambda row: size_text(row["received"] or None),
+    "SENT": lambda row: size_text(row["sent"] or None),
 }
 _OPTIONAL_COLUMNS = {
     "OWNER": "owner",

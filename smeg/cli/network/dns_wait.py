@@ -46,7 +46,7 @@ def await_names(daemon: DaemonClient, members: Collection[str], mesh: str) -> li
     fqdn_deadline = time.monotonic() + _FQDN_TIMEOUT
     for _ in poll_for(_SHORT_NAMES_TIMEOUT):
         status = daemon.ask(STATUS({}))
-        fqdn_only = status.get("long_names", ())
+        fqdn_only = status["long_names"]
         # A member with the name of this host gets no short name.
         short_names = {name for name in members if fqdns[name] not in fqdn_only and name != status["name"]}
         if _has_note(status, RESOLVED_FALLBACK.code):
@@ -64,13 +64,13 @@ def await_names(daemon: DaemonClient, members: Collection[str], mesh: str) -> li
 
 
 def _has_note(status: Status, code: str) -> bool:
-    return any(note["code"] == code for note in status.get("notes", []))
+    return any(note["code"] == code for note in status["notes"])
 
 
 def _hints(status: Status, pending: Mapping[str, str]) -> list[str]:
     """`pending` maps the short names that do not resolve yet to their FQDNs, which do."""
     relevant_codes = (*NOTE_CODES, RESOLVED_FALLBACK.code)
-    hints = [f"{note['message']}: {note['hint']}" for note in status.get("notes", []) if note["code"] in relevant_codes]
+    hints = [f"{note['message']}: {note['hint']}" for note in status["notes"] if note["code"] in relevant_codes]
     if pending:
         hints.append(f"there is no short name for {first_few(pending)} yet: use {first_few(pending.values())}")
     return hints
@@ -83,14 +83,14 @@ def await_own_name(daemon: DaemonClient, mesh: str) -> None:
         for _ in poll_for(_CHECK_TIMEOUT):
             status = daemon.ask(STATUS({"mesh": mesh}))
             has_failed = _has_note(status, NAMES_NOT_FOUND.code)
-            if has_failed or any("dns_name" in row for row in status.get("meshes", [])):
+            if has_failed or any("dns_name" in row for row in status["meshes"]):
                 break
 
 
 def dns_names(daemon: DaemonClient, mesh: str) -> dict[str, str]:
     """The DNS names that this host resolves, by the addresses of their members. Empty if the daemon does not answer."""
     with suppress(SmegError):
-        rows = daemon.ask(MEMBERS({"mesh": mesh})).get("members", [])
+        rows = daemon.ask(MEMBERS({"mesh": mesh}))["members"]
         return {row["address"]: row["dns_name"] for row in rows if "dns_name" in row}
     return {}
 
@@ -107,10 +107,10 @@ def await_record(daemon: DaemonClient, mesh: str, name: str) -> list[str]:
             records = daemon.ask(LIST_NAMES({"mesh": mesh}))
             state = next((row["state"] for row in records["names"] if row["name"] == name), "unchecked")
             # An `active` record resolves. It is `undecided` while the daemon checks whether its short name is free.
-            is_short_name_pending = state == "active" and name in records.get("undecided", ())
+            is_short_name_pending = state == "active" and name in records["undecided"]
             if state != "unchecked" and not is_short_name_pending:
                 break
-        if state == "active" and name in daemon.ask(STATUS({})).get("long_names", ()):
+        if state == "active" and name in daemon.ask(STATUS({}))["long_names"]:
             return [f"use {name} on this host; `smeg-cli status` says why the short name does not resolve to it"]
     except SmegError as error:
         return [f"cannot check whether this host resolves {name}: {error.problem.message}"]

@@ -64,7 +64,7 @@ def _show_exits(result: ExitList) -> None:
     else:
         report("note", "no other member is an exit node; to set one up, run `smeg-cli exit offer` on that machine")
 
-    _show_exceptions(result.get("exceptions", []))
+    _show_exceptions(result["exceptions"])
     if result["offers"]:
         report("note", "this machine is set to be an exit node")
     if result["paused_until"]:

@@ -1,6 +1,6 @@
 """Implements `smeg-cli export`, which writes a wg-quick file for this node or a new device, and `delete-static`.
 
-"Static" is the older word for a device. This node's private key is read from the state folder, because the daemon never
+These commands call a device "static". This node's private key is read from the state folder, because the daemon never
 sends it over the control socket.
 """
 
@@ -117,7 +117,7 @@ def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
 
 def private_key(plan: InterfacePlan, config_file: Path | None) -> str:
     """Read the private key of the interface that `plan` describes, in base64. Raises `LocalError` or `RemoteError`."""
-    mesh = plan["mesh"]["id"] if "mesh" in plan else ""
+    mesh = plan["mesh"]["id"]
     if not mesh.isalnum():  # The id becomes part of a path.
         hint = "use the same release of smeg-cli and smeg-node"
         raise RemoteError("bad-reply", "smeg-node did not say which mesh this is", hint)
@@ -128,6 +128,6 @@ def private_key(plan: InterfacePlan, config_file: Path | None) -> str:
     except (LocalError, OSError) as error:
         reason = error.problem.message if isinstance(error, LocalError) else error.strerror or str(error)
         raise LocalError("key-unreadable", f"cannot read {path}: {reason}", hint) from None
-    if wireguard_text(x25519_public(key)) != plan.get("public_key"):
+    if wireguard_text(x25519_public(key)) != plan["public_key"]:
         raise LocalError("key-unreadable", f"the key in {path} does not belong to this interface", hint)
     return wireguard_text(key.reveal())

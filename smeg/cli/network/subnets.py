@@ -108,7 +108,7 @@ def _show_routes(result: SharedNetwork) -> None:
         needed = f"{route['to']} via {route['via'] or 'this machine'}"
         report("note", f"to reach {target}, the subnet's router needs a static route: {needed}")
     report("note", "if this machine is that router, no route is needed")
-    if any(row.get("both_ways") and shows_real_addresses(row) for row in result["shares"]):
+    if any(row["both_ways"] and shows_real_addresses(row) for row in result["shares"]):
         report("hint", "to link another site, repeat `smeg-cli share` there, which prints the route to this subnet")
 
 
@@ -129,12 +129,12 @@ def shares(settings: CliSettings) -> None:
 
 
 def _state(row: ShareRow) -> str:
-    return "last-resort" if row.get("impairment") else row.get("state", "")
+    return "last-resort" if row.get("impairment") else row["state"]
 
 
 def _show_shares(result: ShareList) -> None:
-    services = result.get("service_addresses", [])
-    has_subnets = bool(result.get("shares") or result.get("withheld"))
+    services = result["service_addresses"]
+    has_subnets = bool(result["shares"] or result["withheld"])
     if has_subnets or not services:
         _show_subnets(result)
     if has_subnets and services:
@@ -178,14 +178,14 @@ def _show_subnets(result: ShareList) -> None:
         "MESH": "mesh",
         "STATE": _state,
     }
-    show_rows(result.get("shares", []), columns, optional=("SITE",))
-    for row in result.get("shares", []):
-        if row.get("both_ways"):
+    show_rows(result["shares"], columns, optional=("SITE",))
+    for row in result["shares"]:
+        if row["both_ways"]:
             report("note", f"{row['network']} at {row['name']} is shared both ways in {row['mesh']}")
         if impairment := row.get("impairment"):
             report("note", f"{row['name']} is only a last resort for {row['network']} in {row['mesh']}: {impairment}")
-        if row.get("declined"):
+        if row["declined"]:
             report("note", f"this node ignores {row['network']} in {row['mesh']}, because of importRoutes")
-    for each in result.get("withheld", []):
+    for each in result["withheld"]:
         offer = f"{each['network']} in {each['mesh']}"
         report("note", f"{each['name']} does not offer {offer} at the moment: {each['reason']}")

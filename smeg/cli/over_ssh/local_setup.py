@@ -22,7 +22,7 @@ def needs_up(settings: CliSettings, local: DaemonClient, name: str | None) -> bo
     """Whether `bring_up` is needed: smeg-node is not running, or has no mesh and was not evicted. If so, raises early
     if root privileges are missing or `name` is invalid. `local` asks the daemon of `settings`, with its own timeout."""
     try:
-        meshes = local.ask(LIST_MESHES({})).get("meshes")
+        meshes = local.ask(LIST_MESHES({}))["meshes"]
     except LocalError as error:
         if error.problem.code != "daemon-not-running" or settings.socket is not None:
             raise
@@ -44,7 +44,7 @@ def bring_up(settings: CliSettings, name: str | None) -> None:
         report("step", "started smeg-node on this machine")
     if not service["at_boot"]:
         report("note", "smeg-node will not start at boot on this machine: run `smeg-cli up` after every boot")
-    if settings.ask(LIST_MESHES({})).get("meshes"):
+    if settings.ask(LIST_MESHES({}))["meshes"]:
         # A mistyped name must not create a second mesh.
         name = None
     else:

@@ -64,7 +64,7 @@ def start_daemon(settings: CliSettings, config_values: Mapping[str, object], pro
 
 def set_ipv4_address(settings: CliSettings, mesh: MeshName, is_mesh_explicit: bool, address: str) -> bool:
     """Set `ipv4Address` for this mesh only. Returns whether the configuration changed."""
-    names = [row.get("name") for row in settings.ask(LIST_MESHES({})).get("meshes", [])]
+    names = [row["name"] for row in settings.ask(LIST_MESHES({}))["meshes"]]
     if len(names) > 1 and not is_mesh_explicit:
         raise click.UsageError("this machine is in several meshes, so --ipv4-address needs --mesh NAME")
     name = mesh["name"] if names.count(mesh["name"]) == 1 else mesh["id"]
@@ -76,9 +76,9 @@ def reconfigure(settings: CliSettings, config_values: Mapping[str, object], mesh
     if not update_config(config_values, mesh):
         return False
     reloaded = settings.ask(RELOAD({}))
-    if reloaded.get("restart"):
+    if reloaded["restart"]:
         restart_daemon(settings)
-    elif not reloaded.get("changed"):
+    elif not reloaded["changed"]:
         hint = "change the setting in that file, then run `smeg-cli reload`"
         raise LocalError("other-configuration", "smeg-node is running with another configuration file", hint)
     return True

@@ -166,7 +166,7 @@ def _dependency_warnings(settings: CliSettings, member_lists: list[MemberList]) 
     members = (row for member_list in member_lists for row in member_list["members"])
     own = next((row["node"] for row in members if row["self"]), None)
     if own is not None:
-        warnings += last_provider_warnings(settings.ask(SHARES({})).get("service_addresses", []), own)
+        warnings += last_provider_warnings(settings.ask(SHARES({}))["service_addresses"], own)
     return warnings
 
 

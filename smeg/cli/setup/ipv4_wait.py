@@ -31,8 +31,8 @@ def await_address(settings: CliSettings, mesh: str, requested: str) -> ChosenAdd
     refusal = ""
     fresh_at = time.monotonic() + _STALE_STATUS_SECONDS
     for _ in poll_for(_TIMEOUT):
-        rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
-        address = next((row.get("ipv4") for row in rows if row.get("self")), None)
+        rows = settings.ask(MEMBERS({"mesh": mesh}))["members"]
+        address = next((row.get("ipv4") for row in rows if row["self"]), None)
         if requested == "auto":
             return {"ipv4": address}
         if address and number_of(IPv4Address(address)) == number_of(IPv4Address(requested)):
@@ -48,7 +48,7 @@ def await_address(settings: CliSettings, mesh: str, requested: str) -> ChosenAdd
 def _reported_refusal(settings: CliSettings, mesh: str) -> str:
     """The daemon's reason for not taking the requested address. Empty if it reports none."""
     status = settings.ask(STATUS({"mesh": mesh}))
-    for each in (*status["problems"], *status.get("notes", [])):
+    for each in (*status["problems"], *status["notes"]):
         if each["code"] in _REFUSAL_CODES:
             return f"{each['message']}; {each['hint']}"
     return ""

@@ -125,7 +125,7 @@ def _await_configured_join(settings: CliSettings, deadline: float | None) -> boo
     failure: LocalError | None = None
     for _ in poll_until(deadline or time.monotonic() + JOIN_MESH.timeout_seconds, _RETRY_INTERVAL_SECONDS):
         try:
-            problems = settings.ask(STATUS({})).get("problems", [])
+            problems = settings.ask(STATUS({}))["problems"]
         except LocalError as error:
             if error.problem.code == "timeout" and failure is not None:
                 break  # The daemon's last reason is more informative.
@@ -151,15 +151,15 @@ def _leave_empty_meshes_of_same_name(settings: CliSettings, token: str) -> list[
     """
     parsed_token = read_token(token)
     left = []
-    for mesh in settings.ask(LIST_MESHES({})).get("meshes", []):
+    for mesh in settings.ask(LIST_MESHES({}))["meshes"]:
         reference: InMesh = {"mesh": mesh["id"]}
-        is_other_of_same_name = mesh["id"] != parsed_token.mesh and mesh.get("name") == parsed_token.name
-        if not is_other_of_same_name or mesh.get("members") != 1:
+        is_other_of_same_name = mesh["id"] != parsed_token.mesh and mesh["name"] == parsed_token.name
+        if not is_other_of_same_name or mesh["members"] != 1:
             continue
 
-        tokens = settings.ask(LIST_TOKENS(reference)).get("tokens", [])
+        tokens = settings.ask(LIST_TOKENS(reference))["tokens"]
         has_valid_token = any(each["state"] == "valid" and not may_belong_to_code(each) for each in tokens)
-        if not has_valid_token and not settings.ask(MEMBERS({"mesh": mesh["id"]})).get("statics"):
+        if not has_valid_token and not settings.ask(MEMBERS({"mesh": mesh["id"]}))["statics"]:
             left.append({"id": mesh["id"], "name": mesh["name"], **settings.ask(LEAVE_MESH(reference))})
     return left
 
@@ -170,11 +170,11 @@ def _mesh_of_inviter(settings: CliSettings, code: Code) -> MeshRow | None:
     with suppress(SmegError):
         for mesh in _active_meshes(settings, None):
             for _ in poll_for(_CONTACT_TIMEOUT_SECONDS):
-                rows = settings.ask(MEMBERS({"mesh": mesh["id"]})).get("members", [])
-                if has_inviter(code, (row for row in rows if row.get("state") == "alive")):
+                rows = settings.ask(MEMBERS({"mesh": mesh["id"]}))["members"]
+                if has_inviter(code, (row for row in rows if row["state"] == "alive")):
                     return mesh
                 # A daemon that has just started has not heard from the inviter yet. Only then is it worth waiting.
-                if not has_inviter(code, (row for row in rows if row.get("state") == "unknown")):
+                if not has_inviter(code, (row for row in rows if row["state"] == "unknown")):
                     break
     return None
 
@@ -182,9 +182,9 @@ def _mesh_of_inviter(settings: CliSettings, code: Code) -> MeshRow | None:
 def has_inviter(code: Code, members: Iterable[MemberRow]) -> bool:
     """Whether one of `members` has issued `code`, judging by the code's primary address. Its LAN address is ignored,
     because many home networks use the same ones. `found_at` is the endpoint in the code that this node joined by."""
-    others = [row for row in members if row.get("self") is not True]
+    others = [row for row in members if not row["self"]]
     for row in others:
-        endpoints = row.get("endpoints") or []
+        endpoints = row["endpoints"]
         for endpoint in (row.get("found_at"), *endpoints):
             host = str(endpoint).rpartition(":")[0].strip("[]")
             if host == code.endpoint.host:
@@ -211,8 +211,8 @@ def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float
 
 
 def existing_mesh(row: MeshRow, has_joined: bool) -> MeshSetup:
-    mesh = MeshName(name=row.get("name"), id=row["id"])
-    setup = MeshSetup(mesh=mesh, address=row.get("address"), interface=row.get("interface"), changed=has_joined)
+    mesh = MeshName(name=row["name"], id=row["id"])
+    setup = MeshSetup(mesh=mesh, address=row["address"], interface=row["interface"], changed=has_joined)
     return {**setup, "did": "joined"} if has_joined else {**setup, "already": True}
 
 
@@ -224,7 +224,7 @@ def check_not_evicted(settings: CliSettings) -> None:
 
 def _check_no_damaged_mesh(settings: CliSettings) -> None:
     """A mesh whose files cannot be read is not listed, but its user expects no new one."""
-    for problem in settings.ask(STATUS({})).get("problems", []):
+    for problem in settings.ask(STATUS({}))["problems"]:
         if problem["code"] in (MESH_DAMAGED.code, MESH_FORMAT_TOO_NEW.code, STORE_FAILED.code):
             raise LocalError(problem["code"], problem["message"], problem["hint"])
 
@@ -232,8 +232,8 @@ def _check_no_damaged_mesh(settings: CliSettings) -> None:
 def _active_meshes(settings: CliSettings, name: str | None) -> list[MeshRow]:
     """The meshes of this name, or all. Waits until the first of them is active, because the daemon may be starting."""
     for _ in poll_for(_START_TIMEOUT_SECONDS):
-        meshes = settings.ask(LIST_MESHES({})).get("meshes", [])
-        rows = [row for row in meshes if name is None or row.get("name") == name]
-        if not rows or rows[0].get("state") == "active":
+        meshes = settings.ask(LIST_MESHES({}))["meshes"]
+        rows = [row for row in meshes if name is None or row["name"] == name]
+        if not rows or rows[0]["state"] == "active":
             break
     return rows

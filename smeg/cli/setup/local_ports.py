@@ -102,7 +102,7 @@ def await_local_ports(settings: CliSettings) -> LocalPorts:
     for _ in poll_for(_OPEN_SECONDS):
         status = settings.ask(STATUS({}))
         served = status.get("userspace")
-        problems = [each for each in status.get("problems", ()) if each["code"] == LISTEN_FAILED.code]
+        problems = [each for each in status["problems"] if each["code"] == LISTEN_FAILED.code]
         open_forwards = set(served["forwards"] if served else ())
         is_open = wanted <= open_forwards and not problems
         has_failed = bool(problems) and time.monotonic() > began + _STALE_SECONDS

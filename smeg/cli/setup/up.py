@@ -182,7 +182,7 @@ def up(
         membership = find_or_create_mesh(settings, mesh_name, deadline)
     else:
         membership = join(settings, code_or_token, deadline)
-    mesh_id = str(membership["mesh"]["id"])
+    mesh_id = membership["mesh"]["id"]
 
     ipv4_fields: ChosenAddress = {}
     if ipv4_address is not None:
@@ -226,8 +226,8 @@ def _collect_result(
     settings: CliSettings, setup: _Setup, reached: dict[str, str], silent: dict[str, str], wants_invite: bool
 ) -> _Result:
     """Wait for the members' DNS names, create a join code if one is wanted, and assemble the command's output."""
-    mesh_id = str(setup["mesh"]["id"])
-    mesh_name = str(setup["mesh"]["name"])
+    mesh_id = setup["mesh"]["id"]
+    mesh_name = setup["mesh"]["name"]
     has_joined = setup.get("did") == "joined"
 
     name_hints = await_names(settings, list(reached.values()), mesh_name)
@@ -236,10 +236,10 @@ def _collect_result(
     join_command, note, firewall_commands = _next_steps(settings, mesh_id, wants_invite)
 
     is_isolated = bool(silent) and not reached
-    problems = settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if is_isolated else []
+    problems = settings.ask(STATUS({"mesh": mesh_id}))["problems"] if is_isolated else []
     return {
         **setup,
-        "dns_name": dns_name_of.get(str(setup.get("address"))),
+        "dns_name": dns_name_of.get(setup["address"]),
         "reached": list(reached.values()),
         "reached_as": [dns_name_of.get(address, name) for address, name in reached.items()],
         "silent": list(silent.values()),
@@ -259,13 +259,13 @@ def _collect_result(
 
 def _other_empty_meshes(settings: CliSettings, joined_id: str) -> list[str]:
     """The ids of the other meshes in which this node is alone. `up` creates such a mesh if it is run without a code."""
-    rows = settings.ask(LIST_MESHES({})).get("meshes", [])
-    return [str(row["id"]) for row in rows if row.get("members") == 1 and row["id"] != joined_id]
+    rows = settings.ask(LIST_MESHES({}))["meshes"]
+    return [row["id"] for row in rows if row["members"] == 1 and row["id"] != joined_id]
 
 
 def _status_notes(settings: CliSettings, kind: ProblemKind) -> list[str]:
-    notes = settings.ask(STATUS({})).get("notes", [])
-    return [f"{note['message']}: {note['hint']}" for note in notes if note.get("code") == kind.code]
+    notes = settings.ask(STATUS({}))["notes"]
+    return [f"{note['message']}: {note['hint']}" for note in notes if note["code"] == kind.code]
 
 
 def _ping_members(
@@ -302,7 +302,7 @@ def _next_steps(settings: CliSettings, mesh: str, wants_invite: bool) -> tuple[s
     note = ""
     if wants_invite and may_be_admin(settings.ask, mesh):
         try:
-            made = new_join_code(settings.ask, {"mesh": mesh}, settings.socket, may_be_token=False)
+            made = new_join_code(settings.ask, {"mesh": mesh}, settings.socket)
         except LocalError as error:
             note = "" if error.problem.code == "not-an-admin" else str(error)
         else:
@@ -321,11 +321,11 @@ def _has_public_address() -> bool:
 
 def _other_members(settings: CliSettings, mesh: str) -> dict[str, str]:
     """The names of up to `MAX_PINGED` other members, by address. Offline members count only if none is alive."""
-    members = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
-    rows = [row for row in members if row.get("self") is not True]
-    alive = [row for row in rows if row.get("state") == "alive"]
+    members = settings.ask(MEMBERS({"mesh": mesh}))["members"]
+    rows = [row for row in members if not row["self"]]
+    alive = [row for row in rows if row["state"] == "alive"]
     candidates = alive or rows
-    return {str(row.get("address")): str(row.get("name")) for row in candidates[:MAX_PINGED]}
+    return {row["address"]: row["name"] for row in candidates[:MAX_PINGED]}
 
 
 def _user_needing_sudo() -> str:
@@ -341,10 +341,10 @@ def _show_result(result: _Result, wants_invite: bool, ask: Ask) -> None:
 
 
 def _show_membership(result: _Result) -> None:
-    mesh = str(result["mesh"]["name"])
+    mesh = result["mesh"]["name"]
     headline = "This machine is in" if result.get("already") else _HEADLINES[result["did"]]
     ending = f" as {sanitise(result['dns_name'])}.\n" if result["dns_name"] else ". "
-    print_message(f"{headline} the mesh {sanitise(mesh)}{ending}Its address is {sanitise(str(result.get('address')))}")
+    print_message(f"{headline} the mesh {sanitise(mesh)}{ending}Its address is {sanitise(str(result['address']))}")
     if result.get("ipv4"):
         print_message(sanitise(f"Its IPv4 address is {result['ipv4']}"))
     if result.get("ipv4_refusal"):
@@ -362,8 +362,8 @@ def _show_membership(result: _Result) -> None:
 
 
 def _show_hints(result: _Result, ask: Ask) -> None:
-    report_other_tags(str(result["mesh"]["name"]), result.get("other_tags"), ask)
-    report_other_expiry(str(result["mesh"]["name"]), result.get("other_expiry"), ask)
+    report_other_tags(result["mesh"]["name"], result.get("other_tags"), ask)
+    report_other_expiry(result["mesh"]["name"], result.get("other_expiry"), ask)
     for hint in filter(None, (result["confined"], result["namesake"], *result["subnet_hints"], *result["name_hints"])):
         report("hint", sanitise(hint))
     for mesh_left in result["left"]:
@@ -397,4 +397,4 @@ def _show_next_steps(result: _Result, wants_invite: bool, ask: Ask) -> None:
         report("hint", result["note"])
     elif wants_invite and not result["next"]:
         advice = f"To add another machine, run `{with_sudo('smeg-cli invite --code')}` on an admin's machine."
-        print_message(hint_with_admins(ask, str(result["mesh"]["id"]), advice))
+        print_message(hint_with_admins(ask, result["mesh"]["id"], advice))

@@ -57,7 +57,7 @@ is_pending() { [ -e "$versions/go-back" ]; }
 
 is_installation() { [ -e "$1/bin/smeg-cli" ] && { [ -e "$1/manifest" ] || [ -e "$1/pyvenv.cfg" ]; }; }
 
-# Up to version 1.3, `make install` made a virtual environment without a manifest.
+# An unsupported installation may be a virtual environment without a manifest. It can be upgraded like any other.
 manifest_of() {
   if [ -e "$1/manifest" ]; then
     cat "$1/manifest"
@@ -307,7 +307,8 @@ service_is_started() {
 daemon_runs_this_version() { grep -qsF "$(readlink -f "$prefix")/libexec/smeg-node" /proc/[0-9]*/cmdline; }
 
 restart_service() {
-  # A unit of release 5 or of an administrator has a start limit: after several failures, systemd refuses a start.
+  # An unsupported version's unit, or an administrator's, may have a start limit:
+  # after several failures, systemd refuses a start.
   if has_systemd && systemctl --quiet is-failed smeg-node; then systemctl reset-failed smeg-node; fi
   cli service restart || return
   if has_systemd && systemctl --quiet is-failed smeg-api && systemctl --quiet is-enabled smeg-api; then
@@ -328,7 +329,8 @@ stop_service_and_tunnels() {
 
 belongs_to_daemon() { [ -d "$1" ] && [ "$(stat -L -c %U "$1")" = smeg-node ]; }
 
-# The daemon of a version without a manifest is root. It would obey a configuration that the user smeg-node has written.
+# For the rollback of a failed upgrade from a version without a manifest. Its daemon is root, and would obey a
+# configuration that the user smeg-node has written.
 give_state_to_root() {
   if belongs_to_daemon /var/lib/smegmesh; then
     chown -hR 0:0 /var/lib/smegmesh/
@@ -539,9 +541,9 @@ confirm() {
 go_back() {
   [ -d "$versions/previous" ] || fail "$versions has no earlier version"
   before=$(readlink "$versions/previous")
-  require_same_state_format "$before" "see \`smeg-cli manual compatibility\`"
+  require_same_state_format "$before" "see \`smeg-cli manual upgrade\`"
   set_link "$prefix" "$before"
-  # Versions before 1.7.0 would never remove this file. Later ones install it with their service.
+  # An unsupported version may not know this file, and would never remove it. Others install it with their service.
   generator=/usr/local/lib/systemd/system-generators/smeg-mounts-generator
   [ ! -w "$generator" ] || rm "$generator"
   restarted=yes

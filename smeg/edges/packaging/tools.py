@@ -47,7 +47,7 @@ def find_micromamba() -> str:
             return program
     raise ClickException(
         "building a release needs micromamba, which is neither on the PATH nor named by MAMBA_EXE: "
-        "see `smeg-cli manual releasing`"
+        "see `smeg-cli manual testing`"
     )
 
 

@@ -7,8 +7,8 @@ Each member has a file `~/.ssh/smegmesh/NODE-ID` in the home of the user who ran
     # identityfile ~/.ssh/servers
     NODE-ID ssh-ed25519 AAAA…
 
-The first line has the destination and sshd's port. Files from release 1.4 have no further comments. The daemon cannot
-write there, and the file is only ever accessed as its owner, even under `sudo`.
+The first line has the destination and sshd's port. Further comments are optional. The daemon cannot write there,
+and the file is only ever accessed as its owner, even under `sudo`.
 """
 
 from __future__ import annotations
@@ -197,7 +197,7 @@ def _connect(
         known_hosts = _login_file(account, node).replace("%", "%%")  # ssh expands tokens such as `%h` in this path.
         options += as_options([Setting("userknownhostsfile", known_hosts)])
         options += ["-oStrictHostKeyChecking=yes", "-oUpdateHostKeys=no"]
-    # Release 1.4 let ssh store host keys under the address. An alias would hide a change of such a key.
+    # known_hosts may have a key under the address. An alias would hide a change of that key.
     if has_saved_key or not knows_host_key(account, Destination.parse(destination), options):
         options.append(f"-oHostKeyAlias={node}")
     users = [value for keyword, value in settings if keyword == "user"]

@@ -13,7 +13,6 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
 from ipaddress import ip_address
 from threading import Event
 from typing import Annotated, NotRequired, TypedDict
@@ -198,7 +197,7 @@ class AddJob:
         via = [] if forwarded is None else [str(forwarded)]
         admission = self._request.admission
         token = create_token(self._local.ask, {**admission, "uses": 1, "expires": TOKEN_SECONDS, "via": via})
-        for warning in token.get("warnings", ()):
+        for warning in token["warnings"]:
             self._progress(warning["message"])
 
         is_token_used = False
@@ -237,20 +236,15 @@ class AddJob:
         arguments = ["up", "--no-invite", argument]
         if self._request.name:
             arguments.append(f"--name={self._request.name}")
-        run_up = partial(self._machine.cli, _UpOutput, *arguments, stdin=token, seconds=_UP_SECONDS)
+        # The new node must not ping first: the local NAT would drop that, and the tunnel would fall back to TCP.
+        arguments.append("--no-ping")
         address = self._public_endpoint()
-        with suppress_codes("usage"):
-            endpoint_options = [f"--public-endpoint={address}"] if address else []
-            # The new node must not ping first: the local NAT would drop that, and the tunnel would fall back to TCP.
-            up = run_up("--no-ping", *endpoint_options)
-            if address:
-                self._notes.append(f"it is behind NAT, so its publicEndpoint is now {address}")
-            return up
-
-        # Version 1.3 has neither of the two options.
         if address:
-            self._progress(f"its smeg-cli is too old to set `publicEndpoint: {address}`; add that by hand")
-        return run_up()
+            arguments.append(f"--public-endpoint={address}")
+        up = self._machine.cli(_UpOutput, *arguments, stdin=token, seconds=_UP_SECONDS)
+        if address:
+            self._notes.append(f"it is behind NAT, so its publicEndpoint is now {address}")
+        return up
 
     def _set_ipv4_address(self) -> bool:
         """Configure the requested IPv4 address, if any. Returns whether the new node's configuration has changed."""
@@ -260,8 +254,7 @@ class AddJob:
         try:
             up = self._machine.cli(_UpOutput, "up", "--no-invite", "--no-ping", *options, seconds=_UP_SECONDS)
         except LocalError as error:
-            why = "its smegmesh is too old: run `smeg-cli upgrade`" if error.problem.code == "usage" else error
-            self._notes.append(f"its IPv4 address is not set to {address}: {why}")
+            self._notes.append(f"its IPv4 address is not set to {address}: {error}")
             return False
         if up.ipv4:
             self._notes.append(f"its IPv4 address is {up.ipv4}")
@@ -339,7 +332,7 @@ class AddJob:
             yield from _firewall_advice(up)
         if member.get("path") == "tcp":
             yield "its tunnel runs over TCP for now, which is slower; `smeg-cli doctor` on that machine tests UDP"
-        if ends := member.get("ends"):
+        if ends := member["ends"]:
             yield f"its access ends on {utc_text(ends)}"
         if not up.at_boot:
             yield "smeg-node will not start at boot there: run `smeg-cli up` on that machine after every boot"

@@ -98,7 +98,7 @@ class MachineInfo(Struct, frozen=True):
     def check_installable(self) -> None:
         if self.missing:
             message = f"smegmesh cannot be installed: {'; '.join(self.missing)}"
-            raise LocalError("machine-unfit", message, "`smeg-cli manual installing` says what a machine needs")
+            raise LocalError("machine-unfit", message, "`smeg-cli manual install` says what a machine needs")
 
     def check_ipv6(self) -> None:
         if self.ipv6 != "on":

@@ -7,7 +7,6 @@ mesh's DNS zone, and only if it is unambiguous.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 
 from smeg.commands.members import MemberList, MemberRow
 from smeg.commands.names import LIST_NAMES, NameRow
@@ -17,7 +16,6 @@ from smeg.edges.ssh.accounts import ssh_accounts
 from smeg.edges.ssh.connection import Connection
 from smeg.edges.ssh.logins import log_in_to_member
 from smeg.edges.ssh.settings import MeshNames, Setting
-from smeg.errors import SmegError
 from smeg.model.membership.name_resolution import Candidate, NameResolver
 from smeg.steps.configuring import config_or_defaults
 from smeg.steps.remote.members import address_of
@@ -36,11 +34,8 @@ class MemberLogins:
         self._keys = keys
         self._ports = ports
         self.zone = _zone_of(local, listing)
-        self._names: Mapping[str, str] = {}
-        # A daemon of release 1.3 cannot list the DNS records. Then no name is known to be unambiguous.
-        with suppress(SmegError):
-            records = local.ask(LIST_NAMES({"mesh": self._mesh}))["names"]
-            self._names = unambiguous_names(listing, records, self.zone)
+        records = local.ask(LIST_NAMES({"mesh": self._mesh}))["names"]
+        self._names = unambiguous_names(listing, records, self.zone)
 
     def log_in(self, member: MemberRow) -> Connection:
         """Raises `LocalError`."""
