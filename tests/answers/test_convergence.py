@@ -121,11 +121,17 @@ def test_converge_waits_for_stable_agreement_or_the_timeout(daemon: CannedDaemon
     assert "lyon" in result.stderr
 
 
+def knows_path(daemon: CannedDaemon, **fields: Any) -> None:
+    """`why` also answers whether the rules allow a ping."""
+    path = {"destination": "::1", "name": "lyon", "reached": True, "steps": [], "problem": "", "notes": []}
+    daemon.answers["why"] = {**path, "interface": "smeg-paris", "allowed": True, **fields}
+
+
 def test_ping_asks_for_the_path_and_pings_the_address(
     daemon: CannedDaemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     step = {"mesh": "paris", "from": "here", "to": "lyon", "rule": "it has the address ::1"}
-    daemon.answers["why"] = {"destination": "::1", "name": "lyon", "reached": True, "steps": [step], "problem": ""}
+    knows_path(daemon, steps=[step])
     fake = tmp_path / "ping"
     fake.write_text("#!/bin/sh\necho asked $*\necho '2 packets transmitted, 1 received, 50% packet loss, time 1ms'\n"
                     "echo 'rtt min/avg/max/mdev = 0.020/0.025/0.030/0.005 ms'\n")  # fmt: skip
@@ -142,7 +148,7 @@ def test_ping_asks_for_the_path_and_pings_the_address(
 
 
 def test_a_ping_that_cannot_run_says_why(daemon: CannedDaemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    daemon.answers["why"] = {"destination": "::1", "reached": True, "steps": [], "notes": ["a note"]}
+    knows_path(daemon, notes=["a note"])
     fake = tmp_path / "ping"
     fake.write_text("#!/bin/sh\necho 'ping: connect: Network is unreachable' >&2\nexit 2\n")
     fake.chmod(0o755)
@@ -157,7 +163,7 @@ def test_the_summary_of_busybox_is_understood() -> None:
 
 
 def test_a_destination_without_a_path_is_not_pinged(daemon: CannedDaemon) -> None:
-    daemon.answers["why"] = {"destination": "::1", "reached": False, "steps": [], "problem": "it is thought dead"}
+    knows_path(daemon, reached=False, problem="it is thought dead")
     result = typed(daemon, "ping", "lyon", "--json")
     assert result.exit_code == 1
     assert orjson.loads(result.stdout)["error"]["code"] == "not-reached"

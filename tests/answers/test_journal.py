@@ -165,8 +165,8 @@ def test_watch_polls_for_new_events_and_prints_a_line_for_each(daemon: CannedDae
 
 def test_watch_waits_only_for_a_daemon_that_has_answered_before(daemon: CannedDaemon) -> None:
     answers: Iterator[Any] = iter(
-        [{"run": "a", "next": 1, "events": []}, Problem("daemon-stopping", "it ends", ""),
-         {"run": "b", "next": 2, "events": [EVENT]}]
+        [{"run": "a", "next": 1, "missed": 0, "events": []}, Problem("daemon-stopping", "it ends", ""),
+         {"run": "b", "next": 2, "missed": 0, "events": [EVENT]}]
     )  # fmt: skip
     daemon.answers["events"] = lambda _: next(answers)
     result = typed(daemon, "watch", "--count", "1", "--every", "0.01")

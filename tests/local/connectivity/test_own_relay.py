@@ -10,8 +10,9 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord, Route
 from smeg.local.connectivity.own_relay import REFUTATION_WAIT, RETURN_AFTER, OwnRelay
 from smeg.local.record import OwnRecordWriter
+from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.helpers.builders import MadeMesh, Node, NodeStore, grant, older, record_of
+from tests.helpers.builders import MadeMesh, Node, NodeStore, grant, record_of
 from tests.paths.agreements import agreed
 
 MESH = MadeMesh("own relay")
@@ -36,8 +37,10 @@ class Own:
         self.relay = OwnRelay(node.key)
         self.relay.update(m.MembersChanged(MESH.id, self.members))
 
-    def has_a_neighbour_without_net_raw(self) -> None:
-        self.relay.update(m.MembersChanged(MESH.id, older(self.members, [NEIGHBOUR.key])))
+    def has_relays_without_net_raw(self) -> None:
+        peers = (self.members[peer.key] for peer in PEERS)
+        decrypting = {peer.key: replace(peer, record=replace(peer.record, relays=False)) for peer in peers}
+        self.relay.update(m.MembersChanged(MESH.id, self.members.change(decrypting)))
 
     def dies(self, *keys: NodeKey, down: tuple[NodeKey, ...] = ()) -> None:
         """Set the members that are thought dead, and those whose daemons are down."""
@@ -137,7 +140,7 @@ def test_a_restarted_client_keeps_what_its_record_named_until_it_knows_its_route
     assert own.via(1.0) == on_disk.via
     own.agrees(on_disk.via[1])
     assert own.via(2.0) == on_disk.via[:1]
-    own.has_a_neighbour_without_net_raw()
+    own.has_relays_without_net_raw()
     assert own.via(3.0) == on_disk.via
     own.agrees()
     assert own.via(4.0) == on_disk.via[:1]
