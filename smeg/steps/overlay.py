@@ -11,15 +11,11 @@ from smeg.config.userspace import needs_kernel
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.netstack.client import connect_in_mesh, ping_in_mesh
 from smeg.edges.underlay.pings import ping_once
-from smeg.errors import suppress_codes
 
 
 class Overlay:
     def __init__(self, ask: Ask | None) -> None:
-        self.proxy_socket = ""
-        if ask is not None:
-            with suppress_codes("unknown-command"):  # The daemon is older.
-                self.proxy_socket = ask(PROXY_SOCKET({}))["path"]
+        self.proxy_socket = "" if ask is None else ask(PROXY_SOCKET({}))["path"]
 
     def connect(self, to: Endpoint, seconds: float, is_probe: bool = False) -> socket.socket:
         """Raises `OSError`."""

@@ -24,7 +24,7 @@ MAX_PINGED = 8
 """How many members `up` and `rotate-key` ping at most."""
 _REPLY_TIMEOUT = 2
 """Seconds to wait for each reply."""
-_NO_VERDICT_CODES = ("unknown-node", "ambiguous-node", "documents-lost", "unknown-command")
+_NO_VERDICT_CODES = ("unknown-node", "ambiguous-node", "documents-lost")
 """The error codes with which the daemon says that it cannot evaluate the access rules for an address."""
 _SUMMARY = re.compile(r"(\d+) packets transmitted, (\d+) (?:packets )?received")
 _RTTS = re.compile(r"= ([\d.]+)/([\d.]+)/([\d.]+)")
@@ -58,10 +58,10 @@ def ping_destination(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
         return result
 
     if errors:
-        result["notes"] = [*result.get("notes", ()), errors[-1]]
+        result["notes"] = [*result["notes"], errors[-1]]
     denial = denial_of_ping(ask, path) if ask is not None else None
     if denial:
-        result["notes"] = [*result.get("notes", ()), denial.message, denial.hint]
+        result["notes"] = [*result["notes"], denial.message, denial.hint]
     return result
 
 
@@ -70,7 +70,7 @@ def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
     verdict = None
     with suppress_codes(*_NO_VERDICT_CODES):
         verdict = ask(ALLOWED({"destination": path["destination"], "port": "icmp"}))
-    if not verdict or verdict.get("allowed", True):
+    if not verdict or verdict["allowed"]:
         return None
     is_mesh_on_path = any(step["mesh"] == verdict["mesh"] for step in path["steps"])
     if not is_mesh_on_path:
@@ -82,7 +82,7 @@ def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
     message = f"the access rules (ACL) of {mesh} block ping from {source} to {verdict['to']}{others}"
     rule = f"- {{from: {source}, to: {verdict['to']}, ports: icmp}}"
     hint = f"to allow ping, run `smeg-cli rules edit {mesh}` on an admin, and add `{rule}`"
-    return Problem("denied", "; ".join((message, *verdict.get("notes", ()))), hint_with_admins(ask, mesh, hint))
+    return Problem("denied", "; ".join((message, *verdict["notes"])), hint_with_admins(ask, mesh, hint))
 
 
 def ping_without_kernel(proxy_socket: str, path: Trace, count: int) -> Iterator[str]:
@@ -109,8 +109,8 @@ def ping_without_kernel(proxy_socket: str, path: Trace, count: int) -> Iterator[
 
 def _check_has_path(path: Trace) -> None:
     # Ping even if the tunnel to the first hop is not responding, because it may have recovered.
-    if path.get("reached") is not True and not path.get("steps"):
-        message = f"there is no path to {path.get('name') or path.get('destination')}: {path.get('problem')}"
+    if not path["reached"] and not path["steps"]:
+        message = f"there is no path to {path['name'] or path['destination']}: {path['problem']}"
         raise LocalError("not-reached", message, "run `smeg-cli doctor` to check this host")
 
 
@@ -119,7 +119,7 @@ def ping_command(path: Trace, count: int) -> list[str]:
     program = shutil.which("ping")
     if program is None:
         raise LocalError("no-ping", "`ping` is not installed", install_hint("iputils-ping"))
-    return [program, "-n", "-c", str(count), "-W", str(_REPLY_TIMEOUT), str(path.get("destination"))]
+    return [program, "-n", "-c", str(count), "-W", str(_REPLY_TIMEOUT), path["destination"]]
 
 
 def without_repeats(lines: Iterable[bytes]) -> Iterator[bytes]:

@@ -53,8 +53,8 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
 def show_path_briefly(result: Trace) -> None:
     """Like `show_path`, but prints only the path and its packet loss ("lost earlier") if nothing is unusual."""
     fields = path_fields(result)
-    has_remarks = result.get("hint") or result.get("notes")
-    if result.get("reached") is True and fields["path"] and not has_remarks:
+    has_remarks = result.get("hint") or result["notes"]
+    if result["reached"] and fields["path"] and not has_remarks:
         _show_destination(result)
         show_fields([(label, fields[label]) for label in ("path", "lost earlier") if fields[label]])
     else:
@@ -62,7 +62,7 @@ def show_path_briefly(result: Trace) -> None:
 
 
 def _show_destination(result: Trace) -> None:
-    name = f" ({cell_text(result, 'name')})" if result.get("name") else ""
+    name = f" ({cell_text(result, 'name')})" if result["name"] else ""
     address = cell_text(result, "destination")
     leads_with_name = "dns_name" in result and sys.stdout.isatty()
     text = f"{result['dns_name']} ({address})" if leads_with_name else address + name
@@ -71,37 +71,37 @@ def _show_destination(result: Trace) -> None:
 
 def show_path(result: Trace) -> None:
     _show_destination(result)
-    steps = result.get("steps", [])
-    if not steps and result.get("reached") is True:
+    steps = result["steps"]
+    if not steps and result["reached"]:
         click.echo("this is the node itself")
     for number, step in enumerate(steps, 1):
-        mesh = f"  in {cell_text(step, 'mesh')}" if step.get("mesh") else ""
+        mesh = f"  in {cell_text(step, 'mesh')}" if step["mesh"] else ""
         print_message(sanitise(f"{cell_text(step, 'from')} > {cell_text(step, 'to')}{mesh}"), f"{number}  ")
         print_message(sanitise(cell_text(step, "rule")), "   ")
 
-    if result.get("reached") is not True:
-        bypasses_mesh = bool(steps) and not steps[0].get("mesh")
+    if not result["reached"]:
+        bypasses_mesh = bool(steps) and not steps[0]["mesh"]
         label = "not through the mesh" if bypasses_mesh else "not reached"
         print_message(sanitise(cell_text(result, "problem")), f"{label}: ")
     if result.get("hint"):
         print_labelled("hint", cell_text(result, "hint"), "cyan")
-    for note in result.get("notes", []):
+    for note in result["notes"]:
         print_labelled("note", note, "cyan")
 
     if result.get("path"):
         click.echo()
         show_fields([(name, value) for name, value in path_fields(result).items() if value])
-        if rows := result.get("endpoints", []):
+        if rows := result["endpoints"]:
             click.echo()
             columns = {"ENDPOINT": "endpoint", "TRIED BY": "by", "RESULT": "result"}
-            show_rows(rows, {**columns, "WHEN": lambda row: ago(row.get("age"))})
+            show_rows(rows, {**columns, "WHEN": lambda row: ago(row["age"])})
 
 
 def show_allowed(result: Allowed) -> None:
     pair = f"{result['from']} to {result['to']}"
     has_rules = bool(result["version"])
     label, colour = ("allowed", "green") if result["allowed"] else ("refused", "red")
-    if result.get("reason"):
+    if result["reason"]:
         reason = f"because {result['reason']}"
     elif not has_rules:
         reason = f"because {result['mesh']} has no rules"
@@ -110,14 +110,14 @@ def show_allowed(result: Allowed) -> None:
     else:
         reason = "because no rule allows it"
     print_labelled(label, f"{pair}, {reason}", colour)
-    for note in result.get("notes", ()):
+    for note in result["notes"]:
         print_labelled("note", note, "cyan")
     if has_rules and not result.get("unserved"):
         print_labelled("note", f"{result['from']} reaches {result['services']} there", "cyan")
 
 
 def _show_port_test(result: PortProbeResult) -> None:
-    for verdict in result.get("machines") or [result]:
+    for verdict in result["machines"] or [result]:
         show_allowed({**verdict, "mesh": result["mesh"], "version": result["version"], "machines": []})
     for each in result["tried"]:
         outcome = f"{each['result']}: {each['error']}" if each["error"] else each["result"]

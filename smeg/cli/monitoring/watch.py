@@ -58,15 +58,15 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
             continue
 
         was_stopped = False
-        if response.get("missed"):
+        if response["missed"]:
             report("missed", f"{response['missed']} older events are no longer available")
-        for event in response.get("events", []):
+        for event in response["events"]:
             _show(settings, event)
             shown += 1
             if shown == count:
                 return
         # `since` is a sequence number. It is valid only for the daemon process that `run` identifies.
-        arguments = {"mesh": mesh, "run": response.get("run"), "since": response.get("next")}
+        arguments = {"mesh": mesh, "run": response["run"], "since": response["next"]}
         interruptible_sleep(every)
 
 
@@ -82,10 +82,10 @@ def _show(settings: CliSettings, event: EventRow) -> None:
 
 
 def _show_as_text(event: EventRow) -> None:
-    timestamp = event.get("time")
+    timestamp = event["time"]
     at = time.strftime("%H:%M:%S", time.localtime(timestamp)) if isinstance(timestamp, int) else "-"
 
-    kind = str(event.get("kind", "-"))
+    kind = event["kind"]
     word = TERMINAL_STATE_NAMES.get(kind, kind) if sys.stdout.isatty() else kind
     label = coloured(sanitise(word.ljust(11)), _COLOURS.get(kind, "cyan"))
 
