@@ -209,6 +209,8 @@ class Mesh(Scheduled):
                 return self._activate(schedule.now)
             case State.LEAVING if self._behaviours.leaving.poll_finished(schedule):
                 return self._stop(None)
+            case State.LEAVING:
+                return self._behaviours.leaving.take_due_copies(schedule)
         return []
 
     def _interface_ready(self, ready: m.InterfaceReady, now: float) -> list[Message]:

@@ -26,6 +26,7 @@ from smeg.local.devices.lost_devices import device_losses
 from smeg.local.directory import MemberDirectory
 from smeg.local.lifecycle import State
 from smeg.local.lookup import as_known_node, find_node
+from smeg.membership.rumours import RUMOUR_WINDOW
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, chunks
 
@@ -35,16 +36,20 @@ WAIT_FOR_OFFERS = 5.0
 """Seconds that a leaving admin waits for online members to adopt certificates with changed permissions."""
 EXTRA_RECIPIENTS = 4
 """Peers that get the leave besides the gossip neighbours, which may stop at the same time and never forward it."""
+COPY_DELAY = 2 * RUMOUR_WINDOW
+"""Seconds until they get it. Members ignore a node that has left, so the copies must not overtake its last rumours."""
 
 
 class LeaveCommands:
-    """The commands, and the two timers of a leave: the wait for offers before it, and the time to spread after it."""
+    """The commands, and the timers of a leave: the wait for offers before it, and the time to spread after it."""
 
     def __init__(self, context: MeshContext, renewer: CertificateRenewer) -> None:
         self._context = context
         self._renewer = renewer
         self._wait_deadline: float | None = None
         self._stop_at: float | None = None
+        self._copies: list[Message] = []
+        self._copies_at: float | None = None
 
     def poll_must_wait(self, schedule: Schedule) -> bool:
         """Whether the command queue must delay a leave until offers are adopted. The first call starts a timeout."""
@@ -64,15 +69,23 @@ class LeaveCommands:
 
         def saved(now: float) -> list[Message]:
             self._stop_at = now + LINGER_AFTER_LEAVE
+            self._copies_at = now + COPY_DELAY
             peers = context.directory.random_peers(EXTRA_RECIPIENTS, context.random)
             payloads = chunks(PayloadKind.DOCUMENTS, documents) if peers else ()
-            return [m.Spread(context.mesh, m.Channel.MEMBERSHIP, peers, payload) for payload in payloads]
+            self._copies = [m.Spread(context.mesh, m.Channel.MEMBERSHIP, peers, payload) for payload in payloads]
+            return []
 
         def failed(problem: Problem, now: float) -> list[Message]:
             context.lifecycle.enter(State.ACTIVE)
             return []
 
         return Change(documents=documents, on_saved=saved, on_failed=failed)
+
+    def take_due_copies(self, schedule: Schedule) -> list[Message]:
+        if not schedule.is_due(self._copies_at):
+            return []
+        self._copies_at = None
+        return self._copies
 
     def poll_finished(self, schedule: Schedule) -> bool:
         """Whether `Mesh` may stop: this node has left, and the leave has had time to spread."""

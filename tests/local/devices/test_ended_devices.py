@@ -43,10 +43,10 @@ def test_an_eviction_outlives_its_admin(end):
     mesh = MeshWithPhone()
     mesh.first.crash()
     mesh.admin.ask("evict", mesh="demo", node="phone")
-    mesh.world.run(2)
     if end == "leaves":
         mesh.admin.ask("leave-mesh", mesh="demo")
     else:
+        mesh.world.run(2)
         mesh.founder.ask("evict", mesh="demo", node=mesh.admin.name)
     mesh.world.run(2)
     mesh.restart(mesh.spare)
