@@ -17,7 +17,8 @@ from smeg.api.main import main as api
 from smeg.cli.main import COMMANDS
 from smeg.cli.main import main as cli
 from smeg.cli.sections import first_sentence, subcommands
-from smeg.config import configuration, writing
+from smeg.config import writing
+from smeg.config.keys import KEYS
 from smeg.edges.disk import state_files
 from smeg.problems.catalogue import BY_SUBJECT
 from smeg.sso.main import main as sso
@@ -62,7 +63,7 @@ def _problems() -> str:
 
 
 def _keys() -> str:
-    names = ", ".join(f"`{key.name}`" for key in configuration.KEYS if key.restart)
+    names = ", ".join(f"`{key.name}`" for key in KEYS if key.restart)
     return f"{writing.markdown_table()}\n{textwrap.fill(f'These keys need a restart: {names}.', 120)}\n"
 
 

@@ -22,10 +22,10 @@ from smeg.errors import LocalError, Problem
 from smeg.model.storage.damage import StateDamage
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
+from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
 from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
-from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
+from smeg.relaying.local_addresses import LocalAddresses
 from smeg.relaying.port import OffloadResult, Outgoing, WireGuardPort
-from smeg.relaying.table import Flow
 from smeg.replacing import replace
 from smeg.routing.problems import NO_TARGET_ANSWERS
 from smeg.routing.service_monitor import ServiceMonitor

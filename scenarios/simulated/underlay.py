@@ -16,9 +16,9 @@ from scenarios.simulated.wireguard import WireGuard
 from smeg.documents.endpoints import Endpoint
 from smeg.interface.meter import HOST_PING
 from smeg.messages import Readable
-from smeg.relaying.local_addresses import DEFAULT_SOURCE
+from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
 from smeg.relaying.port import WireGuardPort
-from smeg.relaying.table import DATA, INITIATION, Flow
+from smeg.relaying.table import DATA, INITIATION
 
 UDP_TEST_PORT = 61000
 """The source port of UDP reachability probes that are not sent from WireGuard's port. Further meshes use the next."""

@@ -14,7 +14,6 @@ from smeg import messages as m
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.clock_check import check_clock
 from smeg.commands.invitations import TOKEN_HOURS, InviteRequest
-from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.config.values import parse_public_endpoint
 from smeg.core import Message
 from smeg.documents.admin_documents import root_certificate
@@ -27,6 +26,7 @@ from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.model.addressing import ipv4
 from smeg.model.storage.stored_mesh import StoredMesh
+from smeg.ports import DEFAULT_GOSSIP_PORT
 from smeg.replacing import replace
 
 _SEE_HELP = "see `smeg-cli invite --help`"

@@ -11,7 +11,7 @@ NO_BACKEND = ProblemKind(
     Severity.PROBLEM,
     "Neither the kernel nor a userspace implementation provides WireGuard.",
     "install wireguard-go or boringtun, or set wireguardProgram; or, with `backend: auto`, use a kernel with WireGuard",
-    tun="run `modprobe tun`; or give a container /dev/net/tun, as `smeg-cli manual unprivileged-container` shows; "
+    tun="run `modprobe tun`; or give a container /dev/net/tun, as `smeg-cli manual docker` shows; "
     "`smeg-cli up --userspace` works without it",
     netstack="install a release; or install Go 1.24 or later, with which `smeg-cli up --userspace` builds it",
     build="the build needs Go 1.24 or later, and downloads modules from GOPROXY; a release needs no build",

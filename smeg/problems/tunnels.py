@@ -38,7 +38,7 @@ NO_PEER = ProblemKind(
     refused="start smeg-node on {name} with `smeg-cli up`; if it runs, a firewall refuses TCP port {port}, or {name} "
     f"has another address or port: then {_INVITE_AGAIN}",
     no_answer="check that {name} is on, and that its firewall or router allows TCP port {port}. If this network "
-    "allows only web ports, {name} needs `gossipPort: 443`: see `smeg-cli manual web-ports`. If {name} has a new "
+    "allows only web ports, {name} needs `gossipPort: 443`: see `smeg-cli manual nat-traversal`. If {name} has a new "
     f"address, {_INVITE_AGAIN}",
     no_answer_at_web_port="check that {name} is on, that its firewall or router allows TCP port {port}, and that "
     f"this network has no captive portal. If {{name}} has a new address, {_INVITE_AGAIN}",

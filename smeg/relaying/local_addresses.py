@@ -15,8 +15,7 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 
 from smeg.documents.endpoints import Endpoint
-from smeg.model.tunnels.flow import DEFAULT_SOURCE as DEFAULT_SOURCE
-from smeg.model.tunnels.flow import Flow
+from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
 
 MAX_CANDIDATES = 8
 """The most addresses from which one packet is sent."""

@@ -22,7 +22,7 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
-from smeg.model.tunnels.flow import Flow as Flow
+from smeg.model.tunnels.flow import Flow
 from smeg.model.tunnels.interface import INITIATION_BYTES, SESSION_LIFETIME, PeerStats
 from smeg.rate_limits import TokenBuckets
 from smeg.relaying.offload_fallback import EARLY_HANDSHAKE, FIRST_FALLBACK, SILENCE_NOTICED_AFTER, OffloadFallbacks

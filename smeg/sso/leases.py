@@ -27,7 +27,6 @@ from smeg.sso.policy import DAY, Policy
 from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name
 from smeg.steps.device_peers import choose_peer
 from smeg.steps.devices import NewFiles, await_guest_tag, new_device
-from smeg.steps.granting import change_permissions
 from smeg.steps.inviting import CODE_SECONDS, create_token
 from smeg.steps.people import has_departed
 
@@ -141,7 +140,7 @@ class Leases:
 
     def _add_with_lease(self, options: DeviceOptions, tags: list[str], lease: int, is_android: bool) -> NewFiles:
         with new_device(self._ask, options, None, must_resolve_offline=True, is_android=is_android) as files:
-            change_permissions(self._ask, {"mesh": self.mesh, "node": files["address"], "tags": tags, "lasts": lease})
+            self._ask(GRANT({"mesh": self.mesh, "node": files["address"], "tags": tags, "lasts": lease}))
             if GUEST in tags:
                 peer = choose_peer(self._ask, {"mesh": self.mesh, "peer": options.get("peer")})
                 await_guest_tag(peer, self.mesh, files["name"])
@@ -225,7 +224,7 @@ class Leases:
             self._ask(GRANT({"mesh": self.mesh, "node": machine["id"], "tags": list(tags), "revoke": revoke}))
 
     def _set_end(self, machine: OwnedMachine, seconds: int) -> None:
-        change_permissions(self._ask, {"mesh": self.mesh, "node": machine["id"], "lasts": seconds})
+        self._ask(GRANT({"mesh": self.mesh, "node": machine["id"], "lasts": seconds}))
 
 
 def _from_policy(machine: OwnedMachine) -> set[str]:

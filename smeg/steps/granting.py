@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from smeg.answers.shared.wording import with_admin_names
-from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
+from smeg.commands.admins import GRANT
 from smeg.commands.declaration import Ask
 from smeg.commands.details import SHOW
 from smeg.commands.node import STATUS
@@ -25,10 +25,6 @@ def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit
             return False
         raise
     return True
-
-
-def change_permissions(ask: Ask, request: GrantRequest) -> NodePermissions:
-    return ask(GRANT(request))
 
 
 def grant_hint(ask: Ask, mesh: str, mesh_name: str, node: str, options: str) -> str:

@@ -50,7 +50,7 @@ from tests.actors.device_bench import (
     Bench,
     members,
 )
-from tests.helpers.builders import older
+from tests.helpers.builders import without_net_raw
 from tests.helpers.variations import long_cases
 
 # The pause between two plans.
@@ -124,7 +124,7 @@ def with_a_client(count: int) -> Members:
 
 def test_for_clients_packets_are_forwarded_only_while_relays_have_to_decrypt_them() -> None:
     bench, members = Bench(FEW), with_a_client(FEW)
-    for known, reported in [(members, []), (older(members, members), [True]), (members, [False])]:
+    for known, reported in [(members, []), (without_net_raw(members, members), [True]), (members, [False])]:
         bench.forget()
         bench.on_message(m.MembersChanged(HOME.id, known))
         bench.run(1.0)

@@ -11,10 +11,11 @@ from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.errors import Problem
 from smeg.model.settings.enforced_rules import FallbackPolicy, enforcement_problems, may_start_tunnels
+from smeg.model.tunnels.flow import Flow
 from smeg.problems.host import TABLES_NOT_OWNED
 from smeg.problems.nftables import owned_table_remedy
 from smeg.relaying.port import OffloadResult
-from smeg.relaying.table import MOVE_GRACE, OFFLOAD_PACKETS, Flow
+from smeg.relaying.table import MOVE_GRACE, OFFLOAD_PACKETS
 from tests.local.worlds import UntracedWorld
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, B, data
 from tests.relaying.port_bench import Bench

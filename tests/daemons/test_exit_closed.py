@@ -17,7 +17,7 @@ from subprocess import Popen
 import pytest
 
 from scenarios.real.hosts import Host, World
-from smeg.edges.wireguard.routes import PROTOCOL
+from smeg.model.host_setup.kernel_routing import PROTOCOL
 from tests.daemons import busy_user, closed_upload
 from tests.daemons.internet_routes import WEB, ip, pings
 from tests.daemons.lans import plug

@@ -10,7 +10,7 @@ import sys
 import pytest
 
 from scenarios.real.hosts import Host, World
-from smeg.edges.wireguard.routes import PROTOCOL
+from smeg.model.host_setup.kernel_routing import PROTOCOL
 from tests.daemons.internet_routes import WEB, interface_to, ip, pings
 from tests.helpers.nodes import PATIENCE, Node, all_at_once, left_over, wait_for
 

@@ -21,8 +21,8 @@ from click.testing import CliRunner, Result
 from scenarios.real.hosts import Host, Process, World
 from smeg.cli.main import main
 from smeg.edges.serving.control import call
-from smeg.edges.wireguard.routes import PROTOCOL
 from smeg.errors import LocalError
+from smeg.model.host_setup.kernel_routing import PROTOCOL
 from tests.helpers import evidence, exhibits
 from tests.helpers.left_out import need
 from tests.kernel.interfaces import OPEN_WORLDS, look_at

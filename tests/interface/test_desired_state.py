@@ -23,7 +23,7 @@ from smeg.paths.decrypting.hops import hops_by_decrypting
 from smeg.paths.relays import relays_of
 from smeg.paths.view import View
 from smeg.replacing import replace
-from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeStore, grant, older, secret
+from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeStore, grant, secret, without_net_raw
 from tests.paths.sample_members import first_endpoint, no_endpoints
 
 MESH = MadeMesh("wanted")
@@ -137,7 +137,7 @@ def test_a_tunnel_has_the_endpoint_of_its_member_and_a_keepalive_or_the_endpoint
 def test_each_prefix_belongs_to_one_peer_and_follows_its_members_address(
     own: int, dead: frozenset[int], behind: Behind
 ) -> None:
-    known, pruned = older(members(), members()), frozenset(nodes()[index].key for index in dead - {own})
+    known, pruned = without_net_raw(members(), members()), frozenset(nodes()[index].key for index in dead - {own})
     me = known[nodes()[own].key]
     state = device(nodes()[own], known, pruned, behind)
     owners = allowed(state)
@@ -193,7 +193,7 @@ def test_a_former_address_is_reached_with_its_own_key_or_as_the_present_one(
 
 
 def test_a_peer_that_decrypts_has_tunnels_with_all_peers_and_with_those_clients_that_chose_it() -> None:
-    known = older(members(), members())
+    known = without_net_raw(members(), members())
     peers = {key for key, member in known.items() if member.role is Role.PEER}
     for node in nodes():
         if node.key in peers:
@@ -207,7 +207,7 @@ def test_a_peer_that_decrypts_has_tunnels_with_all_peers_and_with_those_clients_
 def test_a_client_sends_all_of_the_overlay_through_a_relay_that_decrypts_and_keeps_a_second_tunnel_open(
     dead: frozenset[int],
 ) -> None:
-    known = older(members(), members())
+    known = without_net_raw(members(), members())
     me = next(node for node in nodes() if known[node.key].role is Role.CLIENT)
     pruned = frozenset(nodes()[index].key for index in dead) - {me.key}
     state = device(me, known, pruned)
@@ -231,7 +231,7 @@ route_lists = st.lists(st.tuples(st.sampled_from([*PREFIXES, *PARTS, IPv6Network
 
 @QUICK
 @given(
-    st.sampled_from([members(), older(members(), members())]),
+    st.sampled_from([members(), without_net_raw(members(), members())]),
     INDEXES,
     st.frozensets(INDEXES, max_size=3),
     route_lists,

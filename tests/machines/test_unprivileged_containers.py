@@ -125,8 +125,8 @@ def test_an_lxc_container_is_told_what_it_lacks_and_then_works_like_a_machine(re
             assert cause in done.stdout
             assert remedy in done.stdout
 
-    is_told("there is no /dev/net/tun", "smeg-cli manual unprivileged-container")
-    assert "lxc.mount.entry" in box.run("smeg-cli manual unprivileged-container")
+    is_told("there is no /dev/net/tun", "smeg-cli manual docker")
+    assert "lxc.mount.entry" in box.run("smeg-cli manual docker")
     host.run(f"chmod 600 /dev/net/tun\n{GIVING_DEVICE}")
     booted_box(host)
     is_told("cannot open /dev/net/tun", "chmod 666 /dev/net/tun")

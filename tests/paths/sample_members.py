@@ -13,7 +13,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, OwnRecord
 from smeg.model.membership.members import Members
 from smeg.paths.view import View
-from tests.helpers.builders import MadeMesh, NodeStore, grant, older
+from tests.helpers.builders import MadeMesh, NodeStore, grant, without_net_raw
 
 MESH = MadeMesh("carriers")
 PEERS = 6
@@ -53,11 +53,11 @@ def first_endpoint(members: Sequence[Member]) -> list[Endpoint | None]:
     return [next(iter(member.record.wireguard), None) for member in members]
 
 
-ALL_DECRYPT = older(everybody(), everybody())
+ALL_DECRYPT = without_net_raw(everybody(), everybody())
 """A mesh in which all relays decrypt."""
 SOME = st.frozensets(st.integers(0, PEERS + CLIENTS - 1))
 ANY_RELAYS = st.one_of(
-    st.just(everybody()), st.just(ALL_DECRYPT), SOME.map(lambda some: older(everybody(), keys(some)))
+    st.just(everybody()), st.just(ALL_DECRYPT), SOME.map(lambda some: without_net_raw(everybody(), keys(some)))
 )
 
 

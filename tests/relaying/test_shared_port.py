@@ -8,6 +8,7 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.model.membership.members import Members
+from smeg.model.tunnels.flow import Flow
 from smeg.relaying.core import OFFLOAD_PAUSE_FACTOR
 from smeg.relaying.endpoints import REFRESH_FOR_UNKNOWN_SOURCE
 from smeg.relaying.port import OffloadResult
@@ -18,7 +19,6 @@ from smeg.relaying.table import (
     RENEWAL_OFFLOAD_AFTER,
     RESPONSE_TIMEOUT,
     TRANSFER_PACKETS,
-    Flow,
 )
 from smeg.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeStore

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
 from scenarios.real.hosts import Host
-from smeg.edges.wireguard.routes import PROTOCOL
+from smeg.model.host_setup.kernel_routing import PROTOCOL
 from tests.daemons.narrow_links import NARROW, WIDE, set_link_mtu
 from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value
 from tests.random_hosts.network import shell

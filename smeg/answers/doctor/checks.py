@@ -68,7 +68,7 @@ def _check_privileges(facts: Facts, config: Config) -> Iterable[Finding]:
     privileges = facts.daemon.privileges
     if privileges["why_root"]:
         message = f"smeg-node runs as root, because {privileges['why_root']}"
-        yield Finding("rights", State.WARNING, message, "`smeg-cli manual rights` says how it gets a user of its own")
+        yield Finding("rights", State.WARNING, message, "`smeg-cli manual firewall` says how it gets a user of its own")
     elif privileges["user"] == "root":
         yield Finding("rights", State.GOOD, "smeg-node runs as root")
     else:

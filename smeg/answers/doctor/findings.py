@@ -10,7 +10,7 @@ from msgspec import Struct, field
 from smeg.commands.meshes import PortTest
 from smeg.commands.node import DaemonPrivileges
 from smeg.errors import Problem
-from smeg.ports import Port as Port
+from smeg.ports import Port
 
 
 class State(StrEnum):

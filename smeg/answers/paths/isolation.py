@@ -12,7 +12,7 @@ from smeg.answers.routes.exits import chosen_exit_names
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.wording import MAX_NAMED, first_few, with_and
 from smeg.commands.values import SHORT_ID_LENGTH
-from smeg.config.keys import DEFAULT_WIREGUARD_PORT, WEB_PORTS
+from smeg.config.keys import WEB_PORTS
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint, is_host_name, is_private
 from smeg.documents.keys import NodeKey
@@ -21,7 +21,7 @@ from smeg.errors import Problem
 from smeg.messages import DialledEndpoint, DialResult
 from smeg.model.membership.members import Members
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.ports import in_words, inviter_ports
+from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, inviter_ports
 from smeg.problems.host import NO_DEFAULT_ROUTE
 from smeg.problems.tunnels import ISOLATED_PEER, NO_PEER, ONLY_CLIENTS
 from smeg.replacing import replace

@@ -23,7 +23,7 @@ _HELPER_CAPABILITIES = {"CHOWN": 0, "DAC_OVERRIDE": 1, "SETGID": 6, "SETUID": 7,
 def refuse_exposed_files(config: Config, config_file: str) -> None:
     """Raises `LocalError` (`config-exposed`) if the daemon's user could replace a file that root uses."""
     if obstacle := next(exposed_files(config, config_file), ""):
-        hint = "use a file of root outside the state folder, or see `smeg-cli manual rights`"
+        hint = "use a file of root outside the state folder, or see `smeg-cli manual firewall`"
         raise LocalError("config-exposed", f"{obstacle}, so root cannot trust it", hint)
 
 

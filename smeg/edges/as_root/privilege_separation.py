@@ -29,7 +29,7 @@ from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 
 OWN_USER_VARIABLE = "SMEGMESH_OWN_USER"
-_MANUAL_HINT = "see `smeg-cli manual rights`"
+_MANUAL_HINT = "see `smeg-cli manual firewall`"
 
 
 class Separation(NamedTuple):

@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 
-from smeg.answers.doctor.findings import Firewall, Port
+from smeg.answers.doctor.findings import Firewall
 from smeg.edges.firewalls.firewall_chains import FilterChain, read_filters
 from smeg.edges.firewalls.firewalld import zone_of
+from smeg.ports import Port
 
 INCOMING = ("input", "prerouting")
 OUTGOING = ("output",)

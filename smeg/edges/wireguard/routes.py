@@ -33,7 +33,6 @@ from smeg.model.host_setup.kernel_routing import (
     KernelRoute,
     own_table,
 )
-from smeg.model.host_setup.kernel_routing import PROTOCOL as PROTOCOL
 from smeg.model.routes.load_balancing import is_part_of_default
 from smeg.model.tunnels.interface import Table
 from smeg.replacing import replace

@@ -89,7 +89,7 @@ class SettingCopies(Behaviour):
             verdicts = self._future_dated(state)
             # Decide only by what will be signed, or admins with different clocks would override each other for ever.
             decided = state.with_verdicts(verdicts)
-            winner_has_highest_number = decided.is_legacy_compatible
+            winner_has_highest_number = decided.winner_has_highest_number
             if verdicts != state.future_verdicts or not winner_has_highest_number:
                 yield partial(self._signer.sign_copy, decided)
 

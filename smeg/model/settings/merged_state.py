@@ -197,7 +197,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
         return not is_winner_or_later and not is_earlier
 
     @property
-    def is_legacy_compatible(self) -> bool:
+    def winner_has_highest_number(self) -> bool:
         """Whether only the winner has the highest number. If not, an admin signs a copy of it."""
         highest_versions = [each for each in self.versions if each.number == self.highest_number]
         if self.winner is None:

@@ -19,6 +19,7 @@ from smeg.commands.node import STATUS
 from smeg.edges.ssh.connection import Connection
 from smeg.edges.system.installation import Manifest
 from smeg.errors import LocalError, Problem, SmegError
+from smeg.problems.members import UNSUPPORTED_VERSION
 from smeg.steps.polling import poll_for
 from smeg.steps.remote.builds import Builds, release_advice
 from smeg.steps.remote.delivery import BuildStager
@@ -197,7 +198,8 @@ class Upgrader:
     def _problems(self, status: RemoteStatus) -> dict[tuple[str, str], str]:
         """The problems of both daemons, by machine and code, because messages differ between versions."""
         remote = {("remote", each.code): f"it reports: {each.message}" for each in status.problems}
-        local = self.own.ask(STATUS({}))["problems"]
+        # Another member that returns with an unsupported version says nothing about this upgrade.
+        local = [each for each in self.own.ask(STATUS({}))["problems"] if each["code"] != UNSUPPORTED_VERSION.code]
         return remote | {("local", each["code"]): f"this machine reports: {each['message']}" for each in local}
 
 

@@ -59,7 +59,7 @@ def test_a_legacy_version_that_follows_its_signers_own_has_not_seen_a_later_one(
 def test_the_end_of_a_trial_by_a_legacy_version_is_no_change() -> None:
     new = version(NEW, 2, "new", 5, causal_context=CausalContext({OLD.admin.hash: 1}))
     merged = merged_state_of("rules", [new, version(OLD, 2, "tried", 10, WALL + 20), version(OLD, 3, "former", 20)])
-    assert (texts(merged), merged.is_legacy_compatible) == (["new"], False)
+    assert (texts(merged), merged.winner_has_highest_number) == (["new"], False)
 
 
 def test_a_causal_context_is_read_as_it_was_written() -> None:
