@@ -31,7 +31,7 @@ pytest_plugins = (
 )
 
 LONGEST = (
-    "all_versions", "random_networks", "random_hosts", "mixed_versions", "restart", "bad_links", "backends",
+    "bridged_versions", "random_networks", "random_hosts", "mixed_versions", "restart", "bad_links", "backends",
     "default_route", "shared_networks", "exit_closed", "real_scenarios", "page", "up", "scripts", "real_mesh",
     "exit_daemons", "offices", "nobody_answers", "pasted_pages", "first_machines", "doctor_on_hosts", "port_mapping",
     "ring_of_meshes", "nat64", "clients", "at_home", "exits_on_hosts", "api", "api_schema",

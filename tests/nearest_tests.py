@@ -26,7 +26,7 @@ def nearest_tests(changed: Iterable[str]) -> list[str]:
     files = list(map(PurePath, changed))
     folders = {ROOT / "tests" / folder for file in files for folder in folders_for(file)}
     modules = {".".join(file.with_suffix("").parts) for file in files if file.suffix == ".py"}
-    found = {*ROOT.glob("tests/test_*.py"), ROOT / "tests/released/test_surface.py"}
+    found = {*ROOT.glob("tests/test_*.py"), ROOT / "tests/released/test_interfaces.py"}
     for test in ROOT.glob("tests/*/**/test_*.py"):
         if folder := next(filter(test.is_relative_to, folders), None):
             found.add(folder)
