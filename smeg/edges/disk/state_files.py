@@ -130,7 +130,7 @@ MESH_FILES = (
         in_backup=True, remedy="unreadable_manifest"),
     UNLISTED_DEVICES := StateFile(
         "devices.json", Format.JSON, Policy.SETTING,
-        "A second copy of a peer's unlisted devices, in case `mesh.json` lacks them.", in_backup=True, remedy="devices"),
+        "A copy of a peer's unlisted devices, in case `mesh.json` lacks them.", in_backup=True, remedy="devices"),
     WIREGUARD_KEY := _key("wireguard.key", Policy.IDENTITY, "The WireGuard key.", "file", MESH_DAMAGED),
     PLANNED_KEY := _key("planned.key", Policy.SETTING, "The next WireGuard key during a rotation.", "rotation"),
     FORMER_KEY := _key("former.key", Policy.SETTING, "The previous WireGuard key during a rotation.", "rotation"),
