@@ -196,7 +196,7 @@ class ControlActor(Actor):
         if declared is METRICS:
             self._reply(pending.client, MetricsText(text=self._metrics(now)))
         elif declared is WHY and self._config.has_interfaces:
-            self._reply(pending.client, verify_with_kernel(QUERIES[declared](query, arguments)))
+            self._reply(pending.client, verify_with_kernel(QUERIES[declared](query, arguments), self._cache.policy))
         elif declared in QUERIES:
             self._reply(pending.client, QUERIES[declared](query, arguments))
         else:

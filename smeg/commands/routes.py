@@ -120,6 +120,8 @@ class Trace(DnsName, PathFields):
     was not asked."""
     hint: NotRequired[str]
     """The remedy, if the kernel does not follow the plan."""
+    excluded_lans: NotRequired[list[str]]
+    """The networks that this host routes, but whose machines reach the mesh only after `share --both-ways`."""
 
 
 WHY = Command(

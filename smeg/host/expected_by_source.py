@@ -36,11 +36,13 @@ def _from_lans(layout: Layout, into_meshes: Collection[ExpectedRoute]) -> Iterat
     """Packets that this host forwards. A *gateway LAN* is a LAN for which this host is configured as the router."""
     forwarding = ForwardingPlan(layout, is_filtered=True)  # Assume that the main nftables table has loaded.
     gateway_lans = {family: forwarding.gateway_lans(family) for family in (4, 6)}
+    containers = {link.name for link in layout.facts.links if link.is_for_containers}
     sources = islice(_sources_with_interface(layout), MAX_SOURCES)
     for (source, interface), expected in product(sources, into_meshes):
         is_same_family = source.version == expected.packet.destination.version
         is_gateway_lan = interface in gateway_lans[source.version]
-        if is_same_family and _should_enter_mesh(source, is_gateway_lan, expected.goal, layout):
+        may_enter = expected.goal is Goal.EXIT or interface in containers or _is_in(source, layout.routed_subnets)
+        if is_same_family and may_enter and _should_enter_mesh(source, is_gateway_lan, expected.goal, layout):
             mark = SHARED_MARK if expected.goal is Goal.SHARED_SUBNET else 0
             yield replace(expected, packet=replace(expected.packet, mark=mark, source=source, iif=interface))
 

@@ -10,16 +10,17 @@ expose every port, and a UDP server that listens on all addresses would reply fr
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from smeg.host.layout import Layout
-from smeg.host.nft_text import MESHES, NO_HOOK, Chains, only_ipv
+from smeg.host.nft_text import FROM_CONTAINERS, MESHES, NO_HOOK, Chains, only_ipv
 from smeg.model.settings.service_addresses import ServiceAddress
 
 _BEFORE_DSTNAT, _AFTER_DSTNAT = -105, -90  # Foreign NAT chains have the hook priority `dstnat`, which is -100.
 _BEFORE_NAT = -120
-_SENDERS = (f"iifname {MESHES}", f"{only_ipv(4)} iifname @inside")
-"""The nftables set `@inside` has the interfaces of the LANs whose gateway is this host."""
+_SENDERS = (f"iifname {MESHES}", *(f"{only_ipv(4)} {each}" for each in (*FROM_CONTAINERS, "saddr @invited")))
+"""Members, this host's containers, and the subnets that it shares in both directions. It has no route to the other
+providers of its services, so it serves those subnets itself."""
 
 
 def mapped_subnet_chains(layout: Layout) -> Chains:
@@ -34,7 +35,7 @@ def mapped_subnet_chains(layout: Layout) -> Chains:
         # Fall back to plain DNAT. Published container ports still work at this host's mapped address, which is local.
         rewriting = []
         translating = [f"dnat ip prefix to ip daddr map {{ {pairs} }}"]
-    yield from _nat_chains("ranges", _SENDERS, rewriting, translating)
+    yield from _nat_chains("ranges", rewriting, translating)
 
 
 def service_address_chains(layout: Layout) -> Chains:
@@ -48,12 +49,10 @@ def service_address_chains(layout: Layout) -> Chains:
         if layout.facts.can_rewrite_packets:
             rewriting.append(f"ip daddr {service.address} ip daddr set {own}")
         translating.append(f"ct original ip daddr {service.address} dnat ip to {own}")
-    # A provider has no route to the other providers, so it also serves the subnets that it shares in both directions.
-    senders = (*_SENDERS, f"{only_ipv(4)} saddr @invited")
-    arriving = [f"{sender} {rule}" for sender in senders for rule in checking]
+    arriving = [f"{sender} {rule}" for sender in _SENDERS for rule in checking]
     yield "service_ports", f"filter hook prerouting priority {_BEFORE_NAT}", arriving
     yield "own_service_ports", f"filter hook output priority {_BEFORE_NAT}", checking
-    yield from _nat_chains("services", senders, rewriting, translating)
+    yield from _nat_chains("services", rewriting, translating)
 
 
 def _only_served_ports(service: ServiceAddress) -> Iterator[str]:
@@ -64,8 +63,9 @@ def _only_served_ports(service: ServiceAddress) -> Iterator[str]:
     yield "reject"
 
 
-def _nat_chains(subject: str, senders: Sequence[str], rewriting: list[str], translating: list[str]) -> Chains:
+def _nat_chains(subject: str, rewriting: list[str], translating: list[str]) -> Chains:
     steps = ((f"rewriting_{subject}", _BEFORE_DSTNAT, rewriting), (subject, _AFTER_DSTNAT, translating))
     for name, priority, rules in steps:
-        yield name, f"nat hook prerouting priority {priority}", [f"{each} {rule}" for each in senders for rule in rules]
+        arriving = [f"{sender} {rule}" for sender in _SENDERS for rule in rules]
+        yield name, f"nat hook prerouting priority {priority}", arriving
         yield f"own_{name}", f"nat hook output priority {priority}", rules

@@ -19,6 +19,9 @@ REQUEST = "ct direction original"
 REPLY = "ct direction reply"
 MIDSTREAM = "tcp flags & (syn | rst) == 0"
 """Matches TCP packets that neither open nor reset a connection."""
+FROM_CONTAINERS = ("iifname @containers", 'meta iifkind "veth" iifname != @lans')
+"""Either matches the packets of this host's containers and VMs. The second is for veths without an address, such as
+Calico's, which come and go too often to be listed."""
 FAMILIES = {4: "ip", 6: "ip6"}
 _SET_REFERENCE = re.compile(r"\b(saddr|daddr|iifname) (!= )?@(\w+)")
 _COUNTER = re.compile(r"counter name (\w+)")

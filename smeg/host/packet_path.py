@@ -23,7 +23,8 @@
 | `@not_internet`; `@closed_to_users` | special-purpose networks; those that this exit node's users may not reach |
 | `@direct_dns`; `@public_links` | DNS servers that bypass the exit node; connected public networks, which do not |
 | `@excepted`; `@never_excepted` | the networks of `exit use --except`; the destinations that only a mesh reaches |
-| `@both_ways`; `@containers` | the subnets that this host shares in both directions; the bridges of containers |
+| `@both_ways` | the subnets that this host shares in both directions |
+| `@containers`; `@lans` | the interfaces of containers and VMs; all others outside the meshes, including uplinks |
 
 | Mark | On a packet | On a connection |
 |---|---|---|
@@ -41,11 +42,22 @@ from itertools import permutations
 
 from smeg.host import dropped_packets, lan_monitor, uplink_monitor
 from smeg.host.devices import masquerade_devices, may_use_other_mesh_exit, skip_device_nat
-from smeg.host.forwarding import ForwardingPlan
+from smeg.host.forwarding import ForwardingPlan, forwards
 from smeg.host.layout import Layout
 from smeg.host.loops import loop_chains
 from smeg.host.mapped_subnets import mapped_subnet_chains, service_address_chains
-from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, NO_HOOK, REPLY, REQUEST, Chains, DualStackTable, only_ipv
+from smeg.host.nft_text import (
+    FAMILIES,
+    FROM_CONTAINERS,
+    MESHES,
+    MIDSTREAM,
+    NO_HOOK,
+    REPLY,
+    REQUEST,
+    Chains,
+    DualStackTable,
+    only_ipv,
+)
 from smeg.model.host_setup.firewall_openings import CONTAINER_DNS, DNS_LISTENER_PORT
 from smeg.model.host_setup.host_plan import MeshOnHost
 from smeg.model.host_setup.kernel_routing import GOSSIP_DSCP, SINK_INTERFACE
@@ -91,10 +103,12 @@ _CLAMP_MSS = "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
 def packet_path(layout: Layout) -> str:
     forwarding = ForwardingPlan(layout, is_filtered=True)
     containers = [link.name for link in layout.facts.links if link.is_for_containers]
+    lans = [link.name for link in layout.facts.links if not link.is_for_containers]
     interfaces = {
         "opened": {family: forwarding.enabled_interfaces(family) for family in (4, 6)},
         "inside": {family: forwarding.gateway_lans(family) for family in (4, 6)},
         "containers": {4: containers, 6: containers},
+        "lans": {4: lans, 6: lans},
     }
     table = DualStackTable(layout.networks(), interfaces)
     steps = (
@@ -117,7 +131,7 @@ def _guard_addresses(layout: Layout) -> Chains:
     Also drop packets that forge a source in a subnet that is shared in both directions."""
     forged = f"{_FROM_OUTSIDE} saddr @both_ways fib saddr . iif oif missing"
     rules = [
-        f"daddr @own {_FROM_OUTSIDE} saddr != @invited iifname != @containers drop",
+        f"daddr @own {_FROM_OUTSIDE} saddr != @invited jump only_containers",
         f"daddr @meshes {forged} drop",
         f"daddr @shared {forged} drop",
     ]
@@ -125,6 +139,7 @@ def _guard_addresses(layout: Layout) -> Chains:
         hidden = layout.addresses_hidden_from(mesh)
         rules += (f'{FAMILIES[each.version]} daddr {each} iifname "{mesh.interface}" drop' for each in hidden)
     yield "guard", "filter hook prerouting priority raw", rules
+    yield "only_containers", NO_HOOK, [*(f"{each} return" for each in FROM_CONTAINERS), "drop"]
 
     # Devices and the users of an exit can send packets to addresses that this host has in private networks.
     drop = f"daddr @not_internet daddr != @own daddr != @offered {_FROM_MESH} {REQUEST} fib daddr type local drop"
@@ -358,10 +373,14 @@ def _filter(layout: Layout) -> Chains:
         f"saddr @offered meta mark {_EXIT} accept",  # Even a one-way subnet may use the exit node.
         f'saddr @offered {REQUEST} reject comment "shared one way"',
         "iifname @opened saddr != @offered drop",  # Other neighbours may not use this host as a way into the mesh.
+        "saddr @offered accept",  # Replies that conntrack does not know as such.
+        f"meta mark {_EXIT} accept",
+        'ct status dnat accept comment "port forwarding"',
+        *(f"{each} accept" for each in FROM_CONTAINERS),
+        # WireGuard would not stop the rest: any masquerade rule gives them this host's address, and so its access.
+        'iifname @inside reject comment "not shared both ways"',
+        "drop",
     ]
-    if layout.is_exit:
-        # The users of an exit node accept packets with any source address from it.
-        into_meshes += ["ct status dnat accept", f"meta mark {_EXIT} accept", f"iifname != @inside {REQUEST} drop"]
     yield "into_meshes", NO_HOOK, into_meshes
 
 
@@ -406,10 +425,15 @@ def _translate_sources(layout: Layout) -> Chains:
         for mesh, share, to in layout.mapped_subnets()
         if share.translated and share.network in layout.two_way_subnets
     )
+    # Unlisted links are translated only on a router, so that other hosts need no NAT in their kernel.
+    routed = [family for family in (4, 6) if forwards(layout.facts.sysctls, "all", family)]
+    listed, unlisted = FROM_CONTAINERS
+    borrowers = [listed, *(f"{only_ipv(family)} {unlisted}" for family in routed)]
     rules = [
         *as_mapped,
         *(rule for mesh in layout.meshes if mesh.device_network is not None for rule in masquerade_devices(mesh)),
-        f"iifname @inside saddr != @invited {_TO_MESH} masquerade",
+        *(f"{each} saddr != @invited {_TO_MESH} masquerade" for each in borrowers),
+        f"iifname @inside saddr != @invited {_TO_MESH} ct status dnat masquerade",
         f"daddr @translated {_FROM_MESH} oifname != {MESHES} masquerade",
         # This host connects to its own mapped subnet.
         f"daddr @offered saddr @own oifname != {MESHES} ct status dnat masquerade",

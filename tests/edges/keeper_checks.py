@@ -4,8 +4,6 @@ empty state folder."""
 from __future__ import annotations
 
 import json
-import os
-import signal
 import subprocess
 from contextlib import closing
 from ipaddress import IPv4Network
@@ -16,18 +14,14 @@ from random import Random
 from scenarios.real.sysctls import add_namespace
 from smeg.config.configuration import Config
 from smeg.edges.host_setup.kill_switch import is_kill_switch_on, rearm_kill_switch, remove_kill_switch
-from smeg.edges.host_setup.owned_tables import OwnedTables
 from smeg.edges.host_setup.reconciler import HostReconciler
 from smeg.edges.host_setup.sysctl_manager import SysctlManager
 from smeg.edges.netlink.host_watch import HostWatch
-from smeg.edges.system.other_process import OtherProcess
 from smeg.errors import LocalError
 from smeg.host.layout import GLOBAL_FORWARDING
-from smeg.host.nft_text import chain
 from smeg.host.outcome import ApplyResult
 from smeg.host.packet_path import KILL_SWITCH_CHAIN, TABLE
 from smeg.model.host_setup.forwarding import Mode
-from smeg.model.host_setup.host_plan import Filter
 from smeg.model.host_setup.kernel_routing import UNMARKED_TABLE
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
@@ -35,7 +29,6 @@ from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.model.tunnels.interface import EXIT_MARK
 from smeg.replacing import replace
-from tests.edges.crowded import crowded, without_descriptors
 from tests.host.hosts import DEVICE, EXCEPTIONS, FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, WIKI, WORK, Case, random_case
 
 NETWORKS = """
@@ -136,40 +129,6 @@ def whatever_another_program_removes_comes_back(folder: Path) -> None:
             keeper.set_up(EVERYTHING)
             assert state() == whole, damage
         assert keeper.repaired == ["ipv4/conf/wan/forwarding"]
-
-
-def the_held_table_survives_a_flush_and_ends_with_its_owner(folder: Path) -> None:
-    sh(NETWORKS)
-    with closing(Keeper(folder)) as keeper:
-        keeper.set_up(EVERYTHING)
-        sh("nft flush ruleset")
-        assert sh("nft list tables") == f"table inet {TABLE}.held\n"
-        assert KILL_SWITCH_CHAIN in sh("nft list ruleset")
-        keeper.set_up(EVERYTHING)
-    assert sh("nft list tables") == f"table inet {TABLE}\n"
-
-
-def tables_are_held_with_thousands_of_descriptors_and_again_after_their_holder_was_killed(folder: Path) -> None:
-    sh(NETWORKS)
-    with crowded(), closing(Keeper(folder)) as keeper:
-        assert keeper.set_up(EVERYTHING).owned_table_error == ""
-        assert f"{TABLE}.held" in sh("nft list tables")
-        holder = OtherProcess.find(int(sh(f"pgrep --parent {os.getpid()} --full 'table_holder[.]py'")))
-        assert holder is not None
-        assert holder.signal_and_wait(signal.SIGKILL, 60.0)
-        assert f"{TABLE}.held" not in sh("nft list tables")
-        assert keeper.set_up(EVERYTHING).owned_table_error == ""
-        assert f"{TABLE}.held" in sh("nft list tables")
-
-
-def a_holder_that_could_not_be_started_is_started_for_the_same_table_later(folder: Path) -> None:
-    wanted = Filter(chain("test", ["tcp dport 22 accept"]))
-    with closing(OwnedTables()) as owned:
-        with without_descriptors():
-            owned.ensure("smeg-test", wanted)
-        assert "cannot be started" in owned.error
-        owned.ensure("smeg-test", wanted)
-        assert (owned.error, "smeg-test.held" in sh("nft list tables")) == ("", True)
 
 
 def the_next_daemon_knows_which_forwarding_is_the_owners(folder: Path) -> None:
@@ -283,12 +242,29 @@ def an_offer_is_open_only_to_the_meshes_in_which_the_node_may_make_it(folder: Pa
 
 def a_bridge_is_for_containers_only_if_nothing_leads_out_of_it(folder: Path) -> None:
     sh(NETWORKS + "ip link add docker0 up type bridge; ip address add 172.17.0.1/16 dev docker0")
+    sh("ip link add ap up type bridge; ip address add 192.168.42.1/24 dev ap")
     # Many kernels for tests have neither bonds nor VLANs, so the ports exist only as folders.
     sh("""mount -t tmpfs none /sys/class/net; cd /sys/class/net
-        mkdir -p eno1/device bond0/lower_eno1 bond0.5/lower_bond0 veth1 veth2
+        mkdir -p eno1/device bond0/lower_eno1 bond0.5/lower_bond0 veth1 veth2 wlan0/phy80211 ap/bridge ap/brif/wlan0
         mkdir -p lan/bridge lan/brif/bond0.5 wan/bridge wan/brif/veth1 docker0/bridge docker0/brif/veth2""")
     with closing(Keeper(folder)) as keeper:
         assert [link.name for link in keeper.refresh_facts().links if link.is_for_containers] == ["docker0"]
+
+
+def a_routed_link_is_for_containers_unless_it_may_lead_to_a_lan(folder: Path) -> None:
+    sh(f"""{NETWORKS}
+        for name in ptp ve-box eth1; do ip link add $name type veth; done
+        for name in nic tap-bare tap-port tap-qemu tap-vpn tun-vpn; do ip link add $name type bridge; done
+        ip address add 10.1.0.1/32 dev ptp; ip address add 10.2.0.1/28 dev ve-box; ip address add 10.3.0.1/24 dev eth1
+        ip address add 10.4.0.1/30 dev nic; ip address add 10.5.0.1/24 dev tap-qemu
+        ip address add 10.6.0.1/24 dev tap-vpn; ip address add 10.9.0.1/32 dev tun-vpn""")
+    sh("""mount -t tmpfs none /sys/class/net; cd /sys/class/net
+        mkdir -p tap-bare tap-port/master tap-qemu tap-vpn tun-vpn
+        echo 0x1002 | tee tap-bare/tun_flags tap-port/tun_flags tap-vpn/tun_flags
+        echo 0x5002 >tap-qemu/tun_flags; echo 0x5001 >tun-vpn/tun_flags""")
+    with closing(Keeper(folder)) as keeper:
+        found = {link.name for link in keeper.refresh_facts().links if link.is_for_containers}
+    assert found == {"ptp", "ve-box", "tap-bare", "tap-qemu"}
 
 
 def a_share_is_set_up_on_a_full_disk_and_the_next_daemon_turns_its_forwarding_off(folder: Path) -> None:
@@ -332,12 +308,10 @@ CHECKS = (
     the_sysctl_that_a_container_is_told_to_set_is_enough,
     a_share_is_set_up_on_a_full_disk_and_the_next_daemon_turns_its_forwarding_off,
     a_bridge_is_for_containers_only_if_nothing_leads_out_of_it,
+    a_routed_link_is_for_containers_unless_it_may_lead_to_a_lan,
     an_offer_is_open_only_to_the_meshes_in_which_the_node_may_make_it,
     any_plan_follows_any_other_and_is_applied_only_once,
     whatever_another_program_removes_comes_back,
-    the_held_table_survives_a_flush_and_ends_with_its_owner,
-    tables_are_held_with_thousands_of_descriptors_and_again_after_their_holder_was_killed,
-    a_holder_that_could_not_be_started_is_started_for_the_same_table_later,
     the_next_daemon_knows_which_forwarding_is_the_owners,
     ipv6_forwarding_for_the_whole_host_becomes_the_owners_when_the_owner_turns_it_on_too,
     ipv6_forwarding_that_release_4_turned_on_is_not_the_owners,

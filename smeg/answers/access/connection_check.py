@@ -180,6 +180,8 @@ class ConnectionCheck:
             return f"this node is not in {name}", "give an address in that mesh"
         if name.startswith("mesh:") or as_network(name) is not None:
             hint = "for another mesh, ask on one of its members: its own rules decide"
+            if is_source:
+                hint = f"a LAN or hotspot reaches the mesh only after `smeg-cli share SUBNET --both-ways`; {hint}"
             return f"{name} is neither in {self._mesh_name} nor shared there", hint
         did_you_mean = suggestion(name, host_name_resolver(self._access.entities).names())
         hint = f"{did_you_mean}`smeg-cli members` lists them; a source in another mesh is written mesh:NAME"

@@ -43,11 +43,18 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
     `user:NAME` stands for each machine of that person.
     """
     if source is None and port is None:
-        settings.show(settings.ask(WHY({"destination": destination})), show_path)
+        settings.show(settings.ask(WHY({"destination": destination})), _show_path_and_lans)
         return
     connection: Connection = {"source": source, "destination": destination, "port": port}
     verdict = settings.ask(ALLOWED(connection))
     settings.show(probe_port(settings.ask, connection, verdict), _show_port_test)
+
+
+def _show_path_and_lans(result: Trace) -> None:
+    show_path(result)
+    for lan in result.get("excluded_lans", ()):
+        remedy = f"`smeg-cli share {lan} --both-ways`"
+        print_labelled("note", f"other machines in {lan} reach members and shared subnets only after {remedy}", "cyan")
 
 
 def show_path_briefly(result: Trace) -> None:

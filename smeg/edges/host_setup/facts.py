@@ -12,7 +12,14 @@ from ipaddress import IPv4Interface, IPv6Interface, ip_network
 from smeg.edges.dns.nameservers import effective_nameservers, nameservers
 from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.edges.netlink.route_listing import routes_to
-from smeg.edges.system.interfaces import MESH_PREFIX, is_container_bridge, is_tunnel, outside_ipv6
+from smeg.edges.system.interfaces import (
+    MESH_PREFIX,
+    has_virtio_headers,
+    is_container_bridge,
+    is_routed_tap,
+    is_tunnel,
+    outside_ipv6,
+)
 from smeg.edges.system.sysctls import first_ephemeral_port
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.host.expected_routes import ALWAYS_CHECKED
@@ -34,6 +41,7 @@ from smeg.model.host_setup.kernel_routing import (
 from smeg.problems.host import EXIT_DIVERTED
 
 _Address = IPv4Interface | IPv6Interface
+_POINT_TO_POINT_ADDRESSES = 4  # As in a /30.
 
 
 def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts:
@@ -53,10 +61,11 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
     indexes = {name: index for index, name in socket.if_nameindex()}
     links: list[HostLink] = []
     for name, index in indexes.items():
-        link = _underlay_link(name, addresses[index], defaults)
+        link = _underlay_link(ip, name, addresses[index], defaults)
         if link is not None:
             links.append(link)
 
+    bridges = [link.name for link in links if link.is_for_containers and is_container_bridge(link.name)]
     mesh_indexes = {name: index for name, index in indexes.items() if name.startswith(MESH_PREFIX)}
     on_mesh_links = [(index, each) for index in mesh_indexes.values() for each in addresses[index]]
 
@@ -74,20 +83,36 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         mesh_ipv6=tuple((index, each.ip) for index, each in on_mesh_links if isinstance(each, IPv6Interface)),
         outside_ipv6=outside_ipv6(),  # The host's routable IPv6 addresses outside the meshes.
         ipv6_tables=frozenset(route.table for route in ip.routes(6) if route.index in mesh_indexes.values()),
-        container_bridges={indexes[link.name]: link.name for link in links if link.is_for_containers},
+        container_bridges={indexes[name]: name for name in bridges},
     )
 
 
-def _underlay_link(name: str, addresses: list[_Address], defaults: list[ListedRoute]) -> HostLink | None:
+def _underlay_link(
+    ip: RouteSocket, name: str, addresses: list[_Address], defaults: list[ListedRoute]
+) -> HostLink | None:
     """None for an interface that is unused, is loopback or smegmesh's own, or has a name that `nft` cannot quote."""
     default_families = frozenset(route.prefix.version for route in defaults if route.interface == name)
-    is_in_use = bool(addresses or default_families)
+    is_in_use = bool(addresses or default_families) or is_routed_tap(name)
     is_internal = name in ("lo", SINK_INTERFACE) or name.startswith(MESH_PREFIX)  # The sink is our dummy interface.
     if not is_in_use or is_internal or not is_quotable(name):
         return None
-    # A bridge with a default route is an uplink, whatever its ports look like.
-    is_for_containers = not default_families and is_container_bridge(name)
+    # An interface with a default route is an uplink, whatever it looks like.
+    is_for_containers = not default_families and _leads_to_containers(ip, name, addresses)
     return HostLink(name, tuple(addresses), default_families, is_tunnel(name), is_for_containers)
+
+
+def _leads_to_containers(ip: RouteSocket, name: str, addresses: list[_Address]) -> bool:
+    """A veth or tap with a whole subnet may lead to a LAN: that of a host that is a container itself, or a VPN's."""
+    if is_container_bridge(name):
+        return True
+    is_point_to_point = all(each.network.num_addresses <= _POINT_TO_POINT_ADDRESSES for each in addresses)
+    if is_routed_tap(name):
+        return is_point_to_point or has_virtio_headers(name)
+    is_of_nspawn = name.startswith("ve-")  # systemd gives each such link a /28.
+    if not (is_point_to_point or is_of_nspawn):
+        return False
+    link = ip.find_link(name)
+    return link is not None and link.kind == "veth"
 
 
 def _summarize(listed: list[ForeignRule] | None, default_like: list[ListedRoute], family: int) -> ForeignRuleSummary:

@@ -25,6 +25,8 @@ _SIOCGIFFLAGS = 0x8913
 _SIOCGIFADDR = 0x8915
 _SIOCGIFNETMASK = 0x891B
 _IFF_RUNNING = 0x40
+_IFF_TAP = 0x2
+_IFF_VNET_HDR = 0x4000
 _IFREQ_FLAGS_OFFSET = 16
 _IFREQ_ADDRESS = slice(20, 24)
 """Where `struct ifreq` has its `sin_addr`."""
@@ -163,6 +165,21 @@ def is_tun_or_tap(interface: str) -> bool:
     return (_SYS_CLASS_NET / interface / "tun_flags").exists()
 
 
+def is_routed_tap(interface: str) -> bool:
+    """Whether it is a tap device that is no port of a bridge."""
+    is_port = (_SYS_CLASS_NET / interface / "master").exists()
+    return bool(_tun_flags(interface) & _IFF_TAP) and not is_port
+
+
+def has_virtio_headers(interface: str) -> bool:
+    """Whether a tap device exchanges virtio-net headers, as those of hypervisors do, unlike those of VPNs."""
+    return bool(_tun_flags(interface) & _IFF_VNET_HDR)
+
+
+def _tun_flags(interface: str) -> int:
+    return int(read_kernel_file(_SYS_CLASS_NET / interface / "tun_flags") or "0", 16)
+
+
 def is_tunnel(interface: str) -> bool:
     """Whether it is a tun or tap device, or has a tunnel's link type and no hardware behind it."""
     if is_tun_or_tap(interface):
@@ -173,9 +190,10 @@ def is_tunnel(interface: str) -> bool:
 
 
 def _may_lead_outside(port: str) -> bool:
-    """Whether a port of a bridge is a network card, or is built on other interfaces, like a bond or a VLAN."""
+    """Whether a port of a bridge is a wired or wireless NIC, or is built on other interfaces, like a bond or a VLAN."""
     folder = _SYS_CLASS_NET / port
-    return any(entry.name in ("device", "bonding") or entry.name.startswith("lower_") for entry in _entries(folder))
+    names = (entry.name for entry in _entries(folder))
+    return any(name in ("device", "phy80211", "bonding") or name.startswith("lower_") for name in names)
 
 
 def _entries(folder: Path) -> list[Path]:

@@ -34,6 +34,9 @@ def check_host_watch() -> None:
         expect(f"ip -6 route del 2001:db8:1::/64 dev eth0 proto {protocol}")
     is_reported("ip -6 rule add from 2001:db8::1 lookup 5 priority 5")
     is_reported("ip -6 rule del priority 5")
+    run("ip link add br0 type bridge; ip link add port0 type veth")
+    watch.take_changed()
+    is_reported("ip link set port0 master br0")
     if subprocess.run(["nft", "list", "tables"]).returncode == 0:
         before = nftables_generation()
         is_reported("nft add table inet f")
