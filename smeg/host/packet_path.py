@@ -7,7 +7,7 @@
 | 3. translate | 1:1 NAT of *mapped subnets* and service addresses; `_redirect_*` for DNS | the same, after step 4 |
 | 4. mark | `_mark_arriving` | `_mark_own` |
 | 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
-| 6. filter | `_filter_for_exit`, `_filter`, `_count_traffic`; access rules (`rules_filter.py`) | the same |
+| 6. filter | `_filter_for_exit`, `_filter`, `_count_traffic`; `rules_filter.py` | also `_reset_captured` |
 | 7. translate | `_translate_sources` | the same |
 | 8. kill switch | `_kill_switch`: nothing bypasses the exit node. | the same, and `loops.py` against tunnel loops |
 
@@ -114,7 +114,7 @@ def packet_path(layout: Layout) -> str:
     steps = (
         _guard_addresses, _remember_requests, mapped_subnet_chains, service_address_chains, _redirect_queries,
         _redirect_to_exit_dns, _redirect_containers, _mark_arriving, _mark_own, _filter_for_exit, _filter,
-        _translate_sources, _kill_switch, loop_chains, _count_traffic,
+        _reset_captured, _translate_sources, _kill_switch, loop_chains, _count_traffic,
     )  # fmt: skip
     for step in steps:
         for name, hook, rules in step(layout):
@@ -408,6 +408,26 @@ def _reject_forbidden(mesh: MeshOnHost, layout: Layout) -> Iterator[str]:
         if forbidden.prefixlen:
             yield f"{arriving} {FAMILIES[forbidden.version]} daddr {forbidden} reject"
     yield f"{arriving} reject" if DEFAULT_ROUTE in mesh.forbidden else ""
+
+
+def _reset_captured(layout: Layout) -> Chains:
+    """Reset the TCP connections that reached a member through a gateway before this host joined. The mesh's route has
+    captured them, and WireGuard drops their source address, so they would hang. Those to shared subnets go on, because
+    the routes to these apply only to mesh addresses."""
+    if layout.advertises_default:
+        return  # The users of an exit node accept any source address from it.
+    # Allowed IPs that were added by hand are unknown here, but a packet from the tunnel proves that they exist.
+    proven = f"saddr @meshes {_FROM_MESH} daddr != @meshes ct mark 0 ct mark set {_EXIT}"
+    yield "tunnelled", "filter hook input priority mangle", [proven]
+
+    unknown_source = f"daddr @meshes daddr != @own saddr != @meshes saddr != @offered {_TO_MESH} {MIDSTREAM}"
+    yield "captured", "filter hook output priority filter - 20", [f"{unknown_source} goto resetting"]
+    rules = [
+        "ct status snat accept",  # Another tool, such as kube-proxy, gives it this host's mesh address.
+        f"ct mark {_EXIT} accept",
+        "meta l4proto tcp reject with tcp reset",
+    ]
+    yield "resetting", NO_HOOK, rules
 
 
 def _translate_sources(layout: Layout) -> Chains:

@@ -1,4 +1,5 @@
 """Only a host's containers and VMs borrow its mesh address. Other networks behind it have to be shared both ways.
+A container that becomes a member stops borrowing it.
 
 stranger ── wlan0 ─┐
 container ─ docker0 ┤ laptop ═══ nas ── office ── printer
@@ -7,14 +8,19 @@ pod, kind ── veths ─┘
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
+from select import select
 
 import pytest
 
 from scenarios.real.hosts import Host, World
+from tests.daemons.conversations import connect, listen, on_host
 from tests.helpers.left_out import need
-from tests.helpers.nodes import Node, all_at_once, wait_for
+from tests.helpers.nodes import GENEROUS, Node, all_at_once, wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -35,7 +41,8 @@ def behind(world: World, router: Host, name: str, link: str, number: int) -> Hos
     sh(router, f"ip link add {link} up type veth peer name {name} netns 1; ip address add fe80::1/64 dev {link}")
     sh(host, f"""ip link delete eth0; ip link add eth0 up type veth peer name {name}1 netns 1
         ip address add 192.168.{number}.2/24 dev eth0; ip address add fd{number:02}::2/64 dev eth0
-        ip -4 route add default via inet6 fe80::1 dev eth0; ip -6 route add default via fe80::1 dev eth0""")  # fmt: skip
+        ip -4 route add default via inet6 fe80::1 dev eth0
+        ip -6 route add default via fe80::1 dev eth0""")  # fmt: skip
     switch = f"""ip link add to-{name} up type bridge mcast_snooping 0
         for port in {name} {name}1; do ip link set $port up master to-{name}; done"""
     world.run(["sh", "-ec", switch]).check_returncode()
@@ -55,9 +62,22 @@ def reached(host: Host, addresses: list[str]) -> list[str]:
     return sorted(host.run(["sh", "-c", script, "sh", *addresses]).stdout.split())
 
 
+def fate(client: socket.socket, server: socket.socket) -> str:
+    """What the client sees when it sends a byte, and waits for the server's."""
+    client.sendall(b"?")
+    try:
+        if server in select([client, server], [], [], GENEROUS)[0]:
+            server.sendall(server.recv(1))
+        return "goes on" if client.recv(1) else "closed"
+    except ConnectionError:
+        return "reset"
+
+
 @dataclass
 class Home:
     laptop: Node
+    nas: Node
+    printer: Host
     stranger: Host
     containers: list[Host]
     targets: list[str]
@@ -73,7 +93,7 @@ def home(world: World) -> Iterator[Home]:
     laptop, nas = (Node(world.host(name), world.wireguard()) for name in ("laptop", "nas"))
     links = {"stranger": ("wlan0", 42), "container": ("veth0", 17), "pod": ("cali0", 18), "kind": ("veth1", 19)}
     stranger, *containers = (behind(world, laptop.host, name, *link) for name, link in links.items())
-    behind(world, nas.host, "printer", "office", 7)
+    printer = behind(world, nas.host, "printer", "office", 7)
     sh(nas.host, gateway("office", 7))
     sh(laptop.host, f"""{FORWARDING}; ip route add default dev eth0; {gateway("wlan0", 42)}
         ip link add docker0 up type bridge; ip link set veth0 master docker0; {gateway("docker0", 17)}
@@ -89,7 +109,7 @@ def home(world: World) -> Iterator[Home]:
         return [each for name in ("laptop", "nas") for each in laptop.call("why", destination=name)["addresses"]]
 
     wait_for("both have IPv4", lambda: len(member_addresses()) == 4, 30)
-    made = Home(laptop, stranger, containers, sorted([*member_addresses(), *PRINTER]))
+    made = Home(laptop, nas, printer, stranger, containers, sorted([*member_addresses(), *PRINTER]))
     made.wait_until_all_are_reached_by(laptop.host)
     yield made
     all_at_once(node.stop for node in (laptop, nas))
@@ -105,6 +125,39 @@ def test_a_hotspot_stays_outside_even_if_the_host_masquerades_everything(home: H
     assert reached(home.stranger, home.targets) == []
     home.laptop.host.run(["nft", MASQUERADE])
     assert reached(home.stranger, home.targets) == []
+    home.laptop.host.run(["nft", "delete table inet own"])
+
+
+def test_a_connection_that_the_owner_masquerades_into_the_mesh_is_not_reset(home: Home) -> None:
+    home.laptop.host.run(["nft", MASQUERADE])
+    to_nas = partial(socket.create_connection, (home.nas.address("home"), 81), GENEROUS, ("fd17::1", 0))
+    with listen(home.nas.host, 81) as server, on_host(home.laptop.host, to_nas) as client, server.accept()[0] as end:
+        assert fate(client, end) == "goes on"
+    home.laptop.host.run(["nft", "delete table inet own"])
+
+
+def test_a_join_resets_open_connections_to_members_and_keeps_those_to_subnets(world: World, home: Home) -> None:
+    sidecar = Node(home.containers[0], world.wireguard())
+    home.laptop.host.run(["nft", MASQUERADE.replace("masquerade", "oifname eth0 masquerade")])
+    of_nas = home.laptop.call("why", destination="nas")["addresses"]
+    with ExitStack() as stack:
+        connections = {}
+        for host, addresses in ((home.nas.host, of_nas), (home.printer, PRINTER)):
+            server = stack.enter_context(listen(host, 82))
+            for address in addresses:
+                client = stack.enter_context(connect(sidecar.host, address, 82))
+                connections[address] = (client, stack.enter_context(server.accept()[0]))
+
+        sidecar.start()
+        stack.callback(sidecar.stop)
+        sidecar.call("join-mesh", token=home.nas.call("invite", mesh="home")["token"])
+
+        def is_routed(address: str) -> bool:
+            return "smeg-home" in sidecar.host.run(["ip", "route", "get", address]).stdout
+
+        wait_for("the mesh has the routes", lambda: all(map(is_routed, connections)), 30)
+        fates = {address: fate(*ends) for address, ends in connections.items()}
+    assert fates == dict.fromkeys(of_nas, "reset") | dict.fromkeys(PRINTER, "goes on")
     home.laptop.host.run(["nft", "delete table inet own"])
 
 
