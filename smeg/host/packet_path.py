@@ -79,7 +79,7 @@ _DIRECT = f"{DIRECT_MARK:#x}"
 _SHARED = f"{SHARED_MARK:#x}"
 _STALE = f"{EXIT_MARK + 1:#x}"
 _EXCEPTED = f"{EXIT_MARK + 3:#x}"
-_FIRST_USER_MARK = 0x53010000
+_FIRST_USER_MARK = 0x54000000  # Like all marks here, it avoids the mask of Tailscale, 0xff0000.
 _OF_ANY_USER = f"ct mark & 0xffff0000 == {_FIRST_USER_MARK:#x}"
 _USE_EXIT = f"meta mark set {_EXIT} accept"
 _GO_DIRECT = f"meta mark set {_DIRECT} accept"

@@ -1,13 +1,16 @@
 """Exceptions from the exit node in the host's plan. `tests/daemons/test_exit_closed.py` shows what real packets do."""
 
+import re
 from ipaddress import ip_network
+from random import Random
 
 import pytest
 
 from smeg.host.expected_routes import Goal, expected_routes
 from smeg.model.host_setup.kernel_routing import TCP, UNMARKED_TABLE
 from smeg.model.routes.exit_choice import MAX_EXCEPTIONS, MAX_USER_ID, ExitExceptions, ExitOverride
-from tests.host.hosts import EXCEPTIONS, Case
+from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
+from tests.host.hosts import EXCEPTIONS, Case, random_case
 
 
 def using_exit(*networks, users=()):
@@ -62,3 +65,15 @@ def test_only_the_rest_of_a_partly_excepted_uplink_is_routed_to_the_exit_node():
 def test_an_excepted_address_is_not_expected_to_reach_the_exit_node():
     layout, _ = using_exit("2000::/3").planned()
     assert [each.packet.destination.version for each in expected_routes(layout) if each.goal is Goal.EXIT] == [4]
+
+
+def test_no_mark_has_a_bit_in_the_mask_of_tailscale():
+    """Tailscale copies these bits from a connection to its packets, and routes and filters by them."""
+    plans = [using_exit("192.0.2.0/24", users=(1234, 0xFFFF, MAX_USER_ID)).plan()]
+    plans += (random_case(Random(seed)).plan() for seed in range(10))
+    marks = {DIRECT_MARK, EXIT_MARK, SHARED_MARK}  # Sockets and WireGuard set these.
+    for table in filter(None, (table for plan in plans for table in (plan.packet_path, plan.at_boot))):
+        for values in re.findall(r"mark set (0x\w+|meta skuid map \{.*?\})", table.chains):
+            marks.update(int(each, 16) for each in re.findall(r"0x\w+", values))
+    assert len(marks) > 6
+    assert [hex(mark) for mark in marks if mark & 0xFF0000] == []
