@@ -21,6 +21,7 @@ from smeg.model.host_setup.kernel_routing import PROTOCOL
 from tests.daemons import busy_user, closed_upload
 from tests.daemons.internet_routes import WEB, ip, pings
 from tests.daemons.lans import plug
+from tests.helpers.holders import remove_all_tables
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, left_over, start_mesh, wait_for, wait_for_value
 
@@ -254,7 +255,7 @@ def test_nothing_leaves_by_another_way_than_the_exit(hosts: Hosts) -> None:
     wait_for_value("the routing rules that are still missing", lambda: complete - routing_rules(near), set(), 20)
     wait_for("the exit works again", partial(hosts.is_online, 1), 20)
     near.kill9()
-    near.host.run(["nft", "flush", "ruleset"])
+    remove_all_tables(near.host)
     for target in (WEB, WEB_4):
         wait_for("routing alone takes packets to the exit", partial(pings, near.host, target), 10)
     near.host.run(["dig", "+time=1", "+tries=1", "who.test", f"@{GATE_4}"], check=False)

@@ -11,6 +11,7 @@ import pytest
 
 from scenarios.real.hosts import HOME, Process
 from scenarios.real.installed import path
+from tests.helpers.holders import remove_all_tables
 from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
 
 pytestmark = pytest.mark.slow
@@ -134,8 +135,9 @@ def test_a_comment_in_another_encoding_is_no_mistake(team: Team) -> None:
 
 def test_rules_hold_while_the_daemon_is_restarted(team: Team) -> None:
     team.web.kill9()
-    assert outcome(team.cy, team.address, 7000) == "refused"
     team.web.host.run(["nft", "flush", "ruleset"])
+    assert outcome(team.cy, team.address, 7000) == "refused"
+    remove_all_tables(team.web.host)
     team.web.start()
     wait_for("the rules are back", lambda: outcome(team.cy, team.address, 7000) == "refused", 20)
     team.web.host.run(["nft", "flush", "ruleset"])
@@ -161,7 +163,7 @@ def test_after_a_boot_the_tunnels_wait_for_the_table_of_the_rules(team: Team) ->
 def test_connections_from_a_time_without_tables_are_judged_as_if_their_beginning_had_been_seen(team: Team) -> None:
     """The server speaks first, and the clients only read."""
     team.web.kill9()
-    team.web.host.run(["nft", "flush", "ruleset"])
+    remove_all_tables(team.web.host)
     allowed, refused = team.connect(team.cy, 80), team.connect(team.cy, 7000)
     team.web.start()
     wait_for("the refused connection ends", lambda: not refused.running, 20)

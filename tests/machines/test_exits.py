@@ -264,7 +264,7 @@ def test_only_the_exceptions_go_directly_after_a_reboot_a_killed_daemon_and_a_fl
     laptop.run("nft flush ruleset")
     only_exceptions_go_directly("after a flush beside the daemon")
 
-    # The held copy ends with the daemon, which needs up to a second to restore the flushed table.
+    # systemd kills the holder of the copy too, and the daemon needs up to a second to restore the flushed table.
     laptop.eventually(f"nft list table inet {TABLE}")
     laptop.run("systemctl kill --signal=KILL smeg-node")
     laptop.eventually("systemctl is-failed smeg-node")

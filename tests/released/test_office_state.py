@@ -53,7 +53,7 @@ def left_by_release(world: World, release: int, name: str) -> Node:
     """A host with the state folder of a killed daemon of the release, and with tables of the same names."""
     recorded, node = RELEASES[release]["office"], Node(world.host(f"{name}-{release}"), world.wireguard())
     put_state(recorded["states"][name], node.host.folder / "state")
-    # The kernel removes the tables that a daemon holds as soon as that daemon ends.
+    # The held copies belong to a process, and the state folder does not bring that back.
     left = [table for table, text in recorded["tables"][name].items() if "flags owner" not in text]
     # The rules in the tables depend on the kernel that they were written for.
     node.host.run(["nft", "-f", "-"], input="".join(f"add table {table}\n" for table in left))

@@ -98,7 +98,7 @@ class Faults:
         node = self._any(MEMBERS)
         self._tell(f"the firewall of {node.name} flushes all tables")
         shell(node.host, "nft flush ruleset")
-        # The held tables hide this fault, but they would end with the daemon in the next fault.
+        # The held tables hide this fault, but the next fault may end their holder.
         listing = ["nft", "list", "tables", "inet"]
         wanted = {"smeg-packet-path", *(mesh["interface"] for mesh in node.call("status")["meshes"])}
         wait_for("the tables are back", lambda: wanted <= set(node.host.run(listing).stdout.split()), 5)

@@ -24,6 +24,7 @@ from smeg.edges.disk.symlinks import refuse_link
 from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS
 from smeg.edges.host_setup.exit_setting import with_exit_override
 from smeg.edges.host_setup.facts import read_facts
+from smeg.edges.host_setup.orphaned_holders import find_orphans, kill_orphan
 from smeg.edges.host_setup.reconciler import boot_script
 from smeg.edges.host_setup.routing import HostRouting
 from smeg.edges.host_setup.sysctl_manager import SysctlManager
@@ -49,7 +50,12 @@ def is_kill_switch_on() -> bool:
 
 
 def remove_kill_switch(folder: Path) -> None:
-    """Mesh interfaces that still exist keep their other rules. Raises `LocalError`."""
+    """Mesh interfaces that still exist keep their other rules, but no owned copies. Raises `LocalError`."""
+    try:
+        for orphan in find_orphans():
+            kill_orphan(orphan)
+    except OSError as failure:
+        raise KILL_SWITCH_NOT_REMOVED.error(f"the kill switch could not be removed: {failure}", "root") from failure
     if mesh_interfaces():
         error = remove_exit_chains()
     else:

@@ -1,53 +1,199 @@
-"""Runs as a child process that passes commands to libnftables(3), keeping one netlink socket open until EOF.
+"""The *holder*: a child process that passes commands to libnftables(3), whose netlink socket owns the copies of tables.
 
-The socket owns the tables with `flags owner` (`owned_tables.py`). The library cannot run in the daemon: its select(2)
-aborts the process for a descriptor above 1,023, and a peer with a thousand clients has no lower one left.
+The library cannot run in the daemon: its select(2) aborts the process for a descriptor above 1,023, and a peer with a
+thousand clients has no lower one left. Each command on standard input ends with a zero byte. The reply is one line: the
+error, or empty.
 
-Each command on standard input ends with a zero byte. The reply is one line: the error, or empty. This file imports only
-the standard library, so that the process starts quickly and stays small.
+At the end of its input, the holder is an *orphan*. Mesh interfaces outlive their daemon, so it keeps each copy until
+another daemon has replaced that table, or no mesh interface is left. It exits with its last copy.
+
+The arguments are the daemon's PID, the prefix of mesh interfaces, and the *guard chains*: a daemon never loads a table
+with such a chain without a copy. This file imports only the standard library, so that the process stays small.
 """
 
 from __future__ import annotations
 
 import ctypes
-import signal
+import errno
+import os
+import re
+import select
+import socket
+import stat
+import struct
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import suppress
 
 _LIBRARY = "libnftables.so.1"
 _READ_BYTES = 65536
-_PR_SET_PDEATHSIG = 1
+_COPY_NAME = re.compile(r"(.+?)(?:\.(\d+))?\.held")
+"""The copies of release 1.9 have no PID."""
+# From linux/netlink.h, linux/rtnetlink.h and linux/netfilter/nf_tables.h.
+_NETLINK_NETFILTER = 12
+_RTMGRP_LINK = 1 << 0
+_NFTABLES_GROUP = 1 << 6
+_NFT_MSG_GETTABLE = 10 << 8 | 1
+_NFT_MSG_GETCHAIN = 10 << 8 | 4
+_DUMP_INET = struct.pack("=HIIB3x", 0x301, 0, 0, 1)
+"""What follows the length and the type of a request: NLM_F_REQUEST | NLM_F_DUMP, and the family `inet`."""
+_NLMSG_ERROR, _NLMSG_DONE = 2, 3
+_NLM_F_DUMP_INTR = 0x10
+_NFTA_TABLE_NAME, _NFTA_CHAIN_NAME, _NFTA_TABLE_HANDLE = 1, 3, 4
+_MAX_DUMPS = 1000
+
+
+def copy_name(table: str, holder: int) -> str:
+    """With the PID of the holder in the name, the next daemon can load its copy before this one is deleted."""
+    return f"{table}.{holder}.held"
+
+
+def parse_copy_name(name: str) -> tuple[str, int]:
+    """The inverse of `copy_name`. What the name does not tell is "" or 0."""
+    found = _COPY_NAME.fullmatch(name)
+    return (found[1], int(found[2] or 0)) if found else ("", 0)
+
+
+def table_handles() -> dict[str, int]:
+    """The handle of each `inet` table, by name. A table that was created later has a higher one. Raises `OSError`."""
+    tables = _dump(_NFT_MSG_GETTABLE)
+    return {_text(each[_NFTA_TABLE_NAME]): int.from_bytes(each.get(_NFTA_TABLE_HANDLE, b""), "big") for each in tables}
+
+
+class _Nftables:
+    def __init__(self) -> None:
+        self._library = ctypes.CDLL(_LIBRARY)
+        self._library.nft_ctx_new.restype = ctypes.c_void_p
+        self._library.nft_ctx_get_error_buffer.restype = ctypes.c_char_p
+        self._context = ctypes.c_void_p(self._library.nft_ctx_new(0))
+        self._library.nft_ctx_buffer_output(self._context)
+        self._library.nft_ctx_buffer_error(self._context)
+
+    def run(self, command: bytes) -> str:
+        """Returns an error message, which is empty on success."""
+        status = self._library.nft_run_cmd_from_buffer(self._context, command)
+        errors: bytes = self._library.nft_ctx_get_error_buffer(self._context) or b""
+        first_line = errors.decode(errors="replace").strip().partition("\n")[0]
+        return (first_line or "nftables gave no reason") if status else ""
 
 
 def main() -> None:
-    # If this process hangs, it never sees the end of its input, and would keep the tables from the next daemon.
-    # So the kernel kills this process as soon as the thread that has started it ends.
-    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
+    _, _daemon, interface_prefix, *guard_chains = sys.argv
     try:
-        library = ctypes.CDLL(_LIBRARY)
+        nftables = _Nftables()
     except OSError as error:
         for _ in _commands():
-            print(error, flush=True)
+            _reply(str(error))
         return
-    library.nft_ctx_new.restype = ctypes.c_void_p
-    library.nft_ctx_get_error_buffer.restype = ctypes.c_char_p
-    context = ctypes.c_void_p(library.nft_ctx_new(0))
-    library.nft_ctx_buffer_output(context)
-    library.nft_ctx_buffer_error(context)
     for command in _commands():
-        status = library.nft_run_cmd_from_buffer(context, command)
-        errors: bytes = library.nft_ctx_get_error_buffer(context) or b""
-        first_line = errors.decode(errors="replace").strip().partition("\n")[0]
-        print((first_line or "nftables gave no reason") if status else "", flush=True)
+        _reply(nftables.run(command))
+
+    # An inherited pipe would keep the daemon's parent waiting.
+    if stat.S_ISFIFO(os.fstat(sys.stderr.fileno()).st_mode):
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())
+    _hold_as_orphan(nftables, interface_prefix, guard_chains)
 
 
 def _commands() -> Iterator[bytes]:
     """Yields the complete commands. An unterminated one means that the daemon was killed while writing it."""
     unfinished = b""
-    with open(sys.stdin.fileno(), "rb", buffering=0, closefd=False) as source:
-        while data := source.read(_READ_BYTES):
-            *commands, unfinished = (unfinished + data).split(b"\0")
-            yield from commands
+    while data := os.read(sys.stdin.fileno(), _READ_BYTES):
+        *commands, unfinished = (unfinished + data).split(b"\0")
+        yield from commands
+
+
+def _reply(line: str) -> None:
+    with suppress(BrokenPipeError):  # The daemon was killed during the command.
+        os.write(sys.stdout.fileno(), f"{line}\n".encode())
+
+
+def _hold_as_orphan(nftables: _Nftables, interface_prefix: str, guard_chains: Collection[str]) -> None:
+    subscriptions = [_subscribe(socket.NETLINK_ROUTE, _RTMGRP_LINK), _subscribe(_NETLINK_NETFILTER, _NFTABLES_GROUP)]
+    at_first = _versions(guard_chains)
+    held = {table for table, holder in map(parse_copy_name, at_first) if holder == os.getpid()}
+    while any(name.startswith(interface_prefix) for _, name in socket.if_nameindex()):
+        now = _versions(guard_chains)
+        for table in [each for each in held if _is_replaced(each, at_first, now)]:
+            held.remove(table)
+            if error := nftables.run(f"delete table inet {copy_name(table, os.getpid())}".encode()):
+                sys.exit(f"cannot delete the outdated copy of {table}, so all copies end: {error}")
+        if not held:
+            return
+        _wait_for_change(subscriptions)
+
+
+def _versions(guard_chains: Collection[str]) -> dict[str, tuple[int, bool]]:
+    """For each table, its handle and whether it has a guard chain."""
+    for _ in range(_MAX_DUMPS):
+        handles = table_handles()
+        chains = _dump(_NFT_MSG_GETCHAIN)
+        guarded = {_text(each[_NFTA_TABLE_NAME]) for each in chains if _text(each[_NFTA_CHAIN_NAME]) in guard_chains}
+        if handles == table_handles():  # After a flush between the dumps, a table would seem to have lost its chains.
+            break
+    return {name: (handle, name in guarded) for name, handle in handles.items()}
+
+
+def _is_replaced(table: str, at_first: Mapping[str, tuple[int, bool]], now: Mapping[str, tuple[int, bool]]) -> bool:
+    own_handle, _ = at_first[copy_name(table, os.getpid())]
+    has_newer_copy = any(parse_copy_name(name)[0] == table and handle > own_handle for name, (handle, _) in now.items())
+    if has_newer_copy:
+        return True
+    if table not in now:  # It was flushed.
+        return False
+
+    # With a guard chain, either a newer copy will follow, or no daemon has loaded it: nftables.service restores the
+    # kill switch after its flush.
+    _, is_guarded = now[table]
+    return not is_guarded and now[table] != at_first.get(table)
+
+
+def _subscribe(protocol: int, groups: int) -> socket.socket:
+    sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, protocol)
+    sock.bind((0, groups))
+    return sock
+
+
+def _wait_for_change(subscriptions: list[socket.socket]) -> None:
+    readable, _, _ = select.select(subscriptions, [], [])
+    for sock in readable:
+        with suppress(OSError):  # The queue is empty, or has overflowed.
+            while sock.recv(1):
+                pass
+
+
+def _dump(request: int) -> list[dict[int, bytes]]:
+    """The attributes of each nftables object of one kind, in the family `inet`. Raises `OSError`."""
+    for _ in range(_MAX_DUMPS):
+        with suppress(InterruptedError):
+            return list(_dump_once(request))
+    raise OSError(errno.EBUSY, "the nftables ruleset keeps changing")
+
+
+def _dump_once(request: int) -> Iterator[dict[int, bytes]]:
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER) as sock:
+        sock.send(struct.pack("=IH", 6 + len(_DUMP_INET), request) + _DUMP_INET)
+        while True:
+            for (kind, flags, _, _), body in _records("=IHHII", sock.recv(_READ_BYTES)):
+                if flags & _NLM_F_DUMP_INTR:
+                    raise InterruptedError
+                if kind in (_NLMSG_ERROR, _NLMSG_DONE):
+                    if code := -struct.unpack_from("=i", body)[0]:
+                        raise OSError(code, os.strerror(code))
+                    return
+                yield {attribute: value for (attribute,), value in _records("=HH", body[4:])}  # After `nfgenmsg`.
+
+
+def _records(header: str, data: bytes) -> Iterator[tuple[list[int], bytes]]:
+    """Split netlink messages or attributes. Yields the fields of the `header` after the length, and the payload."""
+    offset = 0
+    while offset < len(data):
+        length, *fields = struct.unpack_from(header, data, offset)
+        yield fields, data[offset + struct.calcsize(header) : offset + length]
+        offset += (length + 3) & ~3
+
+
+def _text(attribute: bytes) -> str:
+    return attribute.rstrip(b"\0").decode(errors="replace")
 
 
 if __name__ == "__main__":

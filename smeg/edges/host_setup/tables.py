@@ -92,7 +92,7 @@ class Tables:
         A former interface that still has its own table stays under those rules."""
         name = table_name(interface)
         former = table_name(former_interface)
-        if name not in self._loaded and self._table(name).exists():
+        if name not in self._loaded and self._is_in_kernel(name):
             return ""
         has_former_table = bool(former_interface) and self._table(former).exists()
         deny_all = closed_filter([interface] if has_former_table else [interface, former_interface])
@@ -116,13 +116,13 @@ class Tables:
         return error
 
     def _is_in_kernel(self, name: str) -> bool:
-        """Whether the kernel has the table or its owned copy. Cached knowledge is used first."""
+        """Whether the kernel has the table or an owned copy. Cached knowledge is used first."""
         table = self._table(name)
         if name in self.owned:
             return True
         if name in self._loaded and table.is_intact():
             return True
-        return table.exists()
+        return table.exists() or self.owned.is_inherited(name)
 
     def remove_rules(self, interface: str) -> str:
         name = table_name(interface)
@@ -132,6 +132,8 @@ class Tables:
         """Load a table and its owned copy. `preamble` is an `nft` script for the same transaction."""
         before = self._loaded.get(name)
         table = self._table(name)
+        if wanted.has_owned_copy and self.owned.is_inherited(name):
+            self.owned.ensure(name, wanted)  # The orphan may delete its copy as soon as the table is replaced.
         if wanted != before or preamble or not table.is_intact():
             update = changed_elements(name, before, wanted) if before is not None else ""
             if error := table.ensure(table_body(wanted), update, preamble):

@@ -1,0 +1,15 @@
+"""Gets rid of the held copies of nftables tables, which outlive a killed daemon."""
+
+from __future__ import annotations
+
+from scenarios.real.hosts import Host
+from smeg.edges.host_setup.table_holder import parse_copy_name
+from tests.helpers.nodes import wait_for
+
+
+def remove_all_tables(host: Host) -> None:
+    """Flush the tables of a killed daemon, and kill the holder of their copies."""
+    names = host.run(["nft", "list", "tables"]).stdout.split()
+    (holder,) = {pid for _, pid in map(parse_copy_name, names) if pid}
+    host.run(["sh", "-ec", f"kill -KILL {holder}; nft flush ruleset"])
+    wait_for("no copy is left", lambda: ".held" not in host.run(["nft", "list", "tables"]).stdout, 10)
