@@ -28,6 +28,7 @@ from smeg.interface.interface import Interface, OpenBackend
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.link_changes import LinkChanges
 from smeg.interface.monitor import TunnelMonitor
+from smeg.interface.tunnel_gate import TunnelGate
 from smeg.interface.underlay import Underlay
 from smeg.model.host_setup.hooks import Hook, Hooks
 from smeg.model.membership.key_rotation import PreviousKey
@@ -53,7 +54,9 @@ class InterfaceSettings(Struct, frozen=True):
     worked: tuple[Endpoint, ...] = ()
     """The fallback endpoints that worked for earlier daemons, after a member's other endpoints had failed."""
     awaits_firewall: bool = False
-    """Whether a new interface gets no tunnels until `InterfaceFirewalled`."""
+    """Whether a new interface gets no tunnels until `TunnelsAllowed`."""
+    is_new_member: bool = False
+    """Whether it gets its address even before that, because a join needs it."""
     is_cleanup_only: bool = False
     """Whether the actor only has to remove the interface of a failed predecessor. Then it skips `preUp`."""
 
@@ -74,7 +77,8 @@ class WireGuardDeviceActor(Actor):
         super().__init__(runtime, mesh)
         config = settings.configured
         initial_inputs = View(mesh, own, Members(), frozenset(), (), spec.listen_port, config.mtu, config.keepalive)
-        planner = InterfacePlanner(initial_inputs, underlay, runtime.wall, settings.worked)
+        gate = TunnelGate(settings.awaits_firewall)
+        planner = InterfacePlanner(initial_inputs, underlay, runtime.wall, settings.worked, gate)
         self._underlay = underlay
         self._interface = Interface(spec, open_backend, settings.ports)
         self._descriptors = Descriptors(self.address.watch)
@@ -96,7 +100,7 @@ class WireGuardDeviceActor(Actor):
             host=HostForwarding(config),
             link_changes=LinkChanges(self._interface, self._descriptors.part()),
             former=FormerInterface(mesh, settings.former, spec, open_backend, underlay, runtime.wall),
-            awaits_firewall=settings.awaits_firewall,
+            is_new_member=settings.is_new_member,
         )
         self._is_cleanup_only = settings.is_cleanup_only
         self._has_begun_removal = False

@@ -97,15 +97,14 @@ class ActorFactory:
         """`ports` are the UDP ports to try in turn."""
         environment = self.environment
         spec = InterfaceSpec(stored.interface, stored.wireguard, stored.listen_port, self.config.mtu)
-        # Tunnels wait for the firewall, except on a new member. Nobody knows its key, and its join needs an address.
-        awaits_firewall = origin is Origin.RESUMED and ActorKind.HOST in environment.optional
         settings = InterfaceSettings(
             ports=ports,
             configured=self.interface_configured(stored),
             handshake_interval=environment.handshake_interval,
             former=stored.former,  # The key from before a rotation.
             worked=stored.worked,  # Endpoints that responded after others had failed.
-            awaits_firewall=awaits_firewall,
+            awaits_firewall=ActorKind.HOST in environment.optional,
+            is_new_member=origin is not Origin.RESUMED,
             is_cleanup_only=is_cleanup_only,
         )
         return environment.device(

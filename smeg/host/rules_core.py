@@ -7,15 +7,20 @@
 4. `rules_filter` renders chains and sets. The actor in `actors/host.py` loads them, and replies with `FilterLoaded`.
 5. `RulesEnforced` reports the version or the error to the other members, for `smeg-cli rules status`.
 
-A new interface gets a deny-all table until its rules are known. After a boot, its tunnels wait for that table; during a
-join they do not. The previous daemon's table stays until the rules replace it. A node that has lost the rules along
-with its database denies everything. A table that is not loaded within `LOAD_SECONDS` counts as failed until it is.
+A new interface gets a deny-all table until its rules are known, and its tunnels wait for a table (`TunnelsAllowed`).
+The previous daemon's table stays until the rules replace it. A node that has lost the rules along with its database
+denies everything. A table that is not loaded within `LOAD_SECONDS` counts as failed until it is.
+
+A guest's tunnel waits for a table that was compiled with her as a guest. Other tunnels outlast a failure, so that an
+admin can repair the host. Only a host without nftables gives them up, while its mesh has rules or guests.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from ipaddress import IPv6Address
 from itertools import count
+from math import inf
 from random import Random
 from typing import NamedTuple
 
@@ -34,9 +39,8 @@ from smeg.model.settings.enforced_rules import (
     FallbackPolicy,
     differ_only_in_reports,
     enforcement_problems,
-    may_start_tunnels,
+    is_nft_missing,
 )
-from smeg.problems.nftables import nft_remedy
 from smeg.rules.entities import Entity, KnownEntities, Network
 from smeg.rules.named_members import NamedMembers
 from smeg.rules.senders import Senders, senders
@@ -52,6 +56,8 @@ REPORTS_PER_SECOND = 500.0
 """Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
 LOAD_SECONDS = 20.0
 """How long to wait for `FilterLoaded`. If `nft` hangs, the Host actor sends it only after several timeouts."""
+LATE_RULES_SECONDS = 5.0
+"""How long a new guest waits if the rules do not limit guests. Anti-entropy may bring her record before newer rules."""
 DryRunTables = Callable[[str], DryRunRulesTable]
 
 
@@ -101,10 +107,13 @@ class _Mesh(Struct):
     """None until the interface is ready."""
     former_interface: str = ""
     """During a key rotation, the second interface with the old key. The rules apply to its packets, too."""
-    awaits_firewall: bool = False
-    """Whether the interface starts its tunnels only after `InterfaceFirewalled`."""
-    firewalled_interface: str = ""
-    """The interface that the last `InterfaceFirewalled` has named."""
+    has_tunnels: bool = False
+    guests_since: dict[IPv6Address, float] = field(default_factory=dict)
+    """When this node learned of each guest."""
+    next_guest_at: float | None = None
+    """When the next `LATE_RULES_SECONDS` end."""
+    allowed_guests: frozenset[IPv6Address] | None = None
+    """Those of the last table that was loaded."""
     is_outdated: bool = True
     paused_until: float = 0.0
     last_sent: tuple[object, ...] = ()
@@ -118,7 +127,12 @@ class _Mesh(Struct):
     """The value of `enforced` that the other members know."""
     report_at: float | None = None
 
-    def update_facts(self, facts: MeshFacts) -> None:
+    def update_facts(self, facts: MeshFacts, guests: frozenset[IPv6Address], now: float) -> None:
+        if guests != self.guests_since.keys():
+            # The first facts are from the disk or from a state transfer, which begins with the rules.
+            since = now if self.knows_rules else -inf
+            self.guests_since = {guest: self.guests_since.get(guest, since) for guest in guests}
+            self.is_outdated = True
         before = self.facts
         self.facts = facts
         self.has_facts = True
@@ -152,12 +166,33 @@ class _Mesh(Struct):
         return not self.knows_rules or self.rules.text is not None
 
     @property
-    def withholds_tunnels(self) -> bool:
-        return self.awaits_firewall and self.firewalled_interface != self.interface
+    def needs_nftables(self) -> bool:
+        return self.may_have_rules or bool(self.guests_since)
 
     @property
     def problems(self) -> list[Problem]:
-        return enforcement_problems(*self.enforced, must_deny=self.may_have_rules) if self.enforced.error else []
+        return enforcement_problems(*self.enforced, must_deny=self.needs_nftables) if self.enforced.error else []
+
+    def take_due_guests(self, now: float) -> frozenset[IPv6Address]:
+        """The guests who may have tunnels under a table for the present facts. Sets `next_guest_at` for the others."""
+        ends = {guest: since + LATE_RULES_SECONDS for guest, since in self.guests_since.items()}
+        waiting = {guest: end for guest, end in ends.items() if now < end}
+        if waiting and self.rules.text is not None and self.rules.access(()).first_rule_for_all() is None:
+            waiting = {}
+        self.next_guest_at = min(waiting.values(), default=None)
+        return frozenset(ends.keys() - waiting.keys())
+
+    def may_have_tunnels(self, failure: _Enforcement) -> bool:
+        """Whether the interface may have tunnels although its table has failed to load."""
+        if is_nft_missing(failure.error):
+            return not self.needs_nftables
+        is_filtered = failure.fallback in (FallbackPolicy.CLOSED, FallbackPolicy.EARLIER_RULES)
+        return self.has_tunnels or is_filtered or not self.may_have_rules
+
+    def allowed_tunnels(self) -> list[Message]:
+        if self.interface is None:
+            return []
+        return [m.TunnelsAllowed(self.id, self.interface, self.has_tunnels, self.allowed_guests)]
 
     def expect_reply(self, now: float) -> None:
         if self.overdue_at is None:
@@ -182,13 +217,13 @@ class Rules(Scheduled):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.FactsChanged():
-                self._mesh(message.mesh).update_facts(message.facts)
+                self._mesh(message.mesh).update_facts(message.facts, message.members.guests, now)
             case m.InterfaceReady():
                 mesh = self._mesh(message.mesh)
-                mesh.awaits_firewall = message.awaits_firewall
+                if message.interface != mesh.interface:
+                    mesh.has_tunnels = not message.awaits_firewall
+                    mesh.allowed_guests = None
                 return self._set_interface(mesh, message.interface, message.former_interface, now)
-            case m.InterfaceFirewalled():
-                self._mesh(message.mesh).firewalled_interface = message.interface
             case m.MeshStarted():
                 mesh = self._mesh(message.mesh)
                 mesh.started = True
@@ -207,15 +242,20 @@ class Rules(Scheduled):
 
     def act(self, schedule: Schedule) -> Iterator[Message]:
         for mesh in self._meshes.values():
+            if schedule.is_due(mesh.next_guest_at):
+                mesh.next_guest_at = None
+                mesh.is_outdated = True
             if mesh.is_outdated and mesh.interface and mesh.knows_rules and schedule.is_due(mesh.paused_until):
                 yield from self._update(mesh, mesh.interface, schedule.now)
+                schedule.wake_at(mesh.next_guest_at)
             if schedule.is_due(mesh.overdue_at):
                 mesh.overdue_at = None
                 yield from self._on_overdue(mesh, schedule.now)
             if schedule.is_due(mesh.report_at):
                 mesh.report_at = None
                 mesh.reported = mesh.enforced
-                yield m.RulesEnforced(mesh.id, mesh.enforced.version, mesh.enforced.error)
+                version, error, fallback = mesh.enforced
+                yield m.RulesEnforced(mesh.id, version, error, has_tunnels=fallback is not FallbackPolicy.NO_TUNNELS)
 
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
         return {mesh.id: mesh.problems for mesh in self._meshes.values()}
@@ -251,17 +291,20 @@ class Rules(Scheduled):
         if has_rules:
             access.update(mesh.id, mesh.facts, signed, self._own)
         allowed = access.targets if has_rules else None  # A mesh without rules allows everything.
+        guests = mesh.take_due_guests(now)
 
         ended = self._stopwatch()
         mesh.paused_until = ended + min(PAUSE_AFTER_UPDATE * (ended - now), MAX_PAUSE)
         if self._dry_run is not None:
             self._dry_run(interface).enforce(allowed)
             self._set_enforced(mesh, _Enforcement(version), now)
+            mesh.allowed_guests = guests
+            yield from mesh.allowed_tunnels()
             return
 
         former = mesh.former_interface
         inputs = interface, former, version, allowed, self._gossip_port, access.networks, access.senders
-        if inputs == mesh.last_sent:
+        if (inputs, guests, mesh.needs_nftables) == mesh.last_sent:
             return
         if allowed is None:
             wanted = open_filter(interface, former)
@@ -269,10 +312,10 @@ class Rules(Scheduled):
             wanted = rules_filter(interface, allowed, self._gossip_port, former, access.networks, access.senders)
 
         number = next(self._sequence_numbers)
-        mesh.last_sent = inputs
+        mesh.last_sent = inputs, guests, mesh.needs_nftables
         mesh.loading = (number, now)
         mesh.expect_reply(now)
-        yield m.FilterWanted(mesh.id, interface, wanted, number=number, version=version, former_interface=former)
+        yield m.FilterWanted(mesh.id, interface, wanted, number, version, former, guests)
 
     def _on_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> list[Message]:
         if mesh.loading is not None:
@@ -284,17 +327,22 @@ class Rules(Scheduled):
         mesh.overdue_at = None if mesh.loading is None else now + LOAD_SECONDS
 
         is_interim = loaded.number == 0  # The deny-all table of `_set_interface` has no sequence number.
-        # Whether a host needs `nft` at all is decided when its rules are known.
-        if loaded.error and not (is_interim and nft_remedy(loaded.error) == "nft_missing"):
+        if loaded.error:
+            if is_interim and is_nft_missing(loaded.error):
+                return []  # Whether a host needs `nft` at all is decided when its rules are known.
             return self._on_failed(mesh, _Enforcement(loaded.version, loaded.error, loaded.fallback), now)
+
         if not is_interim or mesh.enforced.error:
             self._set_enforced(mesh, _Enforcement(loaded.version), now)
-        return []
+        mesh.has_tunnels = True
+        if loaded.guests is not None:
+            mesh.allowed_guests = loaded.guests
+        return mesh.allowed_tunnels()
 
     def _on_overdue(self, mesh: _Mesh, now: float) -> list[Message]:
         """Count a table that has not loaded in time as failed. The error of an earlier attempt stays: it says more."""
         before = mesh.enforced
-        if mesh.firewalled_interface != mesh.interface or before.fallback is FallbackPolicy.NO_TUNNELS:
+        if not mesh.has_tunnels:
             fallback = FallbackPolicy.UNKNOWN
         elif before.error:
             fallback = before.fallback
@@ -304,15 +352,11 @@ class Rules(Scheduled):
         return self._on_failed(mesh, _Enforcement(mesh.version, error, fallback), now)
 
     def _on_failed(self, mesh: _Mesh, failure: _Enforcement, now: float) -> list[Message]:
-        """Either let waiting tunnels start, or report that they still wait."""
-        out: list[Message] = []
-        fallback = failure.fallback
-        if mesh.interface and mesh.knows_rules and may_start_tunnels(mesh.may_have_rules, failure.error, fallback):
-            out.append(m.InterfaceFirewalled(mesh.id, mesh.interface))
-        elif mesh.withholds_tunnels:
-            fallback = FallbackPolicy.NO_TUNNELS
-        self._set_enforced(mesh, failure._replace(fallback=fallback), now)
-        return out
+        mesh.has_tunnels = mesh.may_have_tunnels(failure)
+        if not mesh.has_tunnels:
+            failure = failure._replace(fallback=FallbackPolicy.NO_TUNNELS)
+        self._set_enforced(mesh, failure, now)
+        return mesh.allowed_tunnels()
 
     def _set_enforced(self, mesh: _Mesh, enforced: _Enforcement, now: float) -> None:
         mesh.enforced = enforced

@@ -4,7 +4,7 @@
 2. When the inbox is empty, the planner computes the desired state (the *plan*), and `Interface.apply` applies it.
 3. The monitor (`monitor.py`) starts handshakes with the new peers, and checks whether they answer.
 
-After a boot, the first plan waits until the access rules (ACL) are in the kernel (`InterfaceFirewalled`). A failure is
+After a boot, the first plan waits until the access rules (ACL) are in the kernel (`tunnel_gate.py`). A failure is
 retried after 5 s, but a lost interface is created again at once, with a backoff. Every 30 s the interface is read, in
 case another process has changed it.
 
@@ -88,7 +88,7 @@ class InterfaceController:
         host: HostForwarding,
         link_changes: LinkChanges,
         former: FormerInterface,
-        awaits_firewall: bool = False,
+        is_new_member: bool = False,
     ) -> None:
         self._mesh = planner.view.mesh
         self._interface = interface
@@ -102,8 +102,7 @@ class InterfaceController:
         self._losses = Backoff(longest=RETRY_AFTER)
         self._check_at = inf
         self._waits = _PlanWaits()
-        self._awaits_firewall = awaits_firewall
-        """Whether the access rules may still be missing in the kernel, so that tunnels would bypass them."""
+        self._is_new_member = is_new_member
         self._has_applied = False
         self.is_set_up = False
         """Whether a plan with the mesh's routes has been applied."""
@@ -119,8 +118,8 @@ class InterfaceController:
         match message:
             case m.MembersChanged():  # Once the members are known, take over the paths of the previous daemon.
                 return [*self._planner.take_inherited_paths()]
-            case m.InterfaceFirewalled() if message.interface == self._interface.name:
-                self._awaits_firewall = False
+            case m.TunnelsAllowed() if message.interface == self._interface.name:
+                self._planner.is_outdated |= self._planner.gate.allow(message)
             case m.DuplicatePaused() if self._interface.is_open:  # A clone of this machine was found, and has paused.
                 # The other ends may have replaced these sessions by sessions with a clone that has this node's key.
                 for key, tunnel in self._interface.read_stats().items():
@@ -155,7 +154,8 @@ class InterfaceController:
         self._former_interface.act(schedule)
         if not self._interface.is_open:
             return out
-        if (self._planner.is_outdated or self._interface.needs_apply) and not self._awaits_firewall:
+        may_plan = self._is_new_member or not self._planner.gate.awaits_firewall
+        if (self._planner.is_outdated or self._interface.needs_apply) and may_plan:
             if self._interface.needs_apply:
                 self._waits.paused_until = -inf
             if self._planner.view.members:
@@ -183,8 +183,6 @@ class InterfaceController:
         self._failure = None
         self._check_at = now + CHECK_INTERVAL
         self._waits.note_opened(is_adopting=bool(state.peers))
-        if state.peers:  # The tunnels are up already, under the previous daemon's access rules.
-            self._awaits_firewall = False
         self._planner.adopt(state, interface.read_stats() if state.peers else {})
         self._link_changes.listen()
         for_relay = self._monitor.opened(now)
@@ -198,7 +196,7 @@ class InterfaceController:
             relays=self._monitor.port.is_usable,  # Whether this node can relay for others.
             former_interface=self._former_interface.name,
             program_version=interface.program_version(),
-            awaits_firewall=self._awaits_firewall,
+            awaits_firewall=not self._planner.gate.is_open,
         )
         routers = _ipv4_routers(state)
         # The mesh starts at `InterfaceReady`, so the routing table knows these before it chooses the first routes.

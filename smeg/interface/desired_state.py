@@ -42,7 +42,7 @@ Prefixes = Mapping[NodeKey, list[IPv6Network]]
 """Allowed IPs by neighbour."""
 _LiveRoute = tuple[Route, NodeKey, bool]
 """A route through a live member, its next hop, and whether it is only for this node's own packets."""
-_BLACKHOLE_KEY = sha256(b"smegmesh/1/blackhole").digest()
+BLACKHOLE_KEY = sha256(b"smegmesh/1/blackhole").digest()
 """A WireGuard key whose private key nobody has. The allowed IPs of this peer can neither send nor receive."""
 
 
@@ -103,7 +103,7 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
     others = dict(_device_peers(view, taken)) | {key: WgPeer(key) for key in without_prefixes if key not in taken}
     if view.blocked and hops.default is not None:  # That tunnel allows the whole overlay.
         blocked = (each for each in view.blocked - _reserved_addresses(view) if not _is_member_address(each, view))
-        others[_BLACKHOLE_KEY] = WgPeer(_BLACKHOLE_KEY, tuple(sorted(blocked)))
+        others[BLACKHOLE_KEY] = WgPeer(BLACKHOLE_KEY, tuple(sorted(blocked)))
 
     return InterfaceState(
         public_key=own.certified.wireguard,

@@ -15,6 +15,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.interface.former_keys import with_valid_former_key
 from smeg.interface.planned_peers import PlannedPeers
+from smeg.interface.tunnel_gate import TunnelGate
 from smeg.model.devices.device_list import Device, still_valid
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.model.tunnels.interface import InterfaceState, PeerStats, WgPeer, has_session
@@ -51,7 +52,12 @@ class InterfacePlanner:
     """Holds the inputs of one interface's plan. `handle` updates them, and `update_plan` computes the plan."""
 
     def __init__(
-        self, view: View, resolver: Resolver, wall: Callable[[], int], worked: Iterable[Endpoint] = ()
+        self,
+        view: View,
+        resolver: Resolver,
+        wall: Callable[[], int],
+        worked: Iterable[Endpoint] = (),
+        gate: TunnelGate | None = None,
     ) -> None:
         """`wall` gives seconds since 1970. `worked` has the members' endpoints that worked for earlier daemons."""
         self.view = view
@@ -59,6 +65,7 @@ class InterfacePlanner:
         """Whether the desired state may have changed since the last `update_plan`."""
         self.endpoints = MemberEndpoints(view.mesh, resolver, worked)
         self.tcp = m.TcpTunnels(view.mesh)
+        self.gate = gate or TunnelGate()
         self._wall = wall
         self._paths = m.PathsChanged(view.mesh)
         self._last_poll = m.TunnelsPolled(view.mesh, {})
@@ -79,6 +86,7 @@ class InterfacePlanner:
         view = self.view
         match message:
             case m.MembersChanged(members=members):
+                self.gate.guests = message.guests
                 rekeyed = with_valid_former_key(members, self._wall())  # Their key from before a rotation still works.
                 self._replan_with(replace(view, members=members, rekeyed=rekeyed))
                 departed = {key for key in members.changed_since(view.members) if key not in members}
@@ -155,6 +163,7 @@ class InterfacePlanner:
     def adopt(self, state: InterfaceState, stats: Mapping[bytes, PeerStats]) -> None:
         """The interface was opened in this state. Peers with a session keep the endpoints that WireGuard uses."""
         self.view = replace(self.view, listen_port=state.listen_port)
+        self.gate.adopt(state.peers)
         has_received_keys = self._preshared.version > 0
         if state.peers and not has_received_keys:
             keys = {key: peer.preshared for key, peer in state.peers.items() if peer.preshared is not None}
@@ -196,8 +205,9 @@ class InterfacePlanner:
         if state is None:
             return None
 
-        self._hops = self._planned.hops
+        self._hops = self._planned.hops if self.gate.is_open else Hops(frozenset(), {})
         state = endpoints.with_keepalives(state, view)
+        state = replace(state, peers=self.gate.restrict(state.peers, view))
         self._plan_without_preshared = state
         keys = self._preshared.keys if self._preshared.own == state.public_key else {}  # Void after a key rotation.
         return replace(state, peers=self._with_keys.update(state.peers, keys))

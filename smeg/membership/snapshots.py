@@ -16,6 +16,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.membership.clocks import Clocks
 from smeg.membership.document_store import DocumentStore
+from smeg.membership.guest_addresses import GuestAddresses
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.recovery import Recovery
 from smeg.membership.roster import Verdict
@@ -53,6 +54,7 @@ class SnapshotPublisher:
         self._wall = wall
         self._setting_timers = SettingTimers(clocks, wall)
         self._shown = ShownMembers()
+        self._guests = GuestAddresses(self._mesh)
         self.hidden: frozenset[NodeKey] = frozenset()
         """The dead ephemeral members. They are left out of the member table that other actors see."""
         self.is_collected = False
@@ -88,12 +90,17 @@ class SnapshotPublisher:
         members_message = self._poll_members()
 
         are_members_new = members_message is not last.members
-        out: list[Message] = [members_message] if are_members_new else []
+        out: list[Message] = []
         are_documents_new = authority is not last.authority or annexes is not last.facts.annexes
         if are_members_new or are_documents_new or not last.facts.is_valid_at(wall):
             facts = replace(last.facts, settings=settings, members=members_message.members, annexes=annexes, wall=wall)
             facts = replace(facts, removed_admins=self._store.roster.admins.removed())
             gone = members_message.gone if are_members_new else ()
+            guests = self._guests.update(facts)
+            if guests != members_message.guests:
+                members_message = replace(members_message, guests=guests, gone=gone)
+            if members_message is not last.members:
+                out.append(members_message)
             self._last = m.FactsChanged(self._mesh, facts, authority, members_message, gone)
             out.append(self._last)
 

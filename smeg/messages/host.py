@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv4Network, IPv6Address, IPv6Network
 
 from msgspec import Struct
 
@@ -47,10 +47,12 @@ class FilterWanted(Struct, frozen=True):
     """The version of the rules; 0 if the mesh has none."""
     former_interface: str = ""
     """The interface with the key from before a key rotation, if it still exists. The filter covers both."""
+    guests: frozenset[IPv6Address] | None = None
+    """The guests who may have tunnels once the filter is loaded. None while the rules are unknown."""
 
 
 class FilterLoaded(Struct, frozen=True):
-    """The result of loading the `FilterWanted` with this number and version."""
+    """The result of loading the `FilterWanted` with this number, version and guests."""
 
     mesh: str
     number: int
@@ -58,13 +60,18 @@ class FilterLoaded(Struct, frozen=True):
     error: str = ""
     fallback: FallbackPolicy = FallbackPolicy.OPEN
     """After an error: the filtering that is in effect instead of the rules."""
+    guests: frozenset[IPv6Address] | None = None
 
 
-class InterfaceFirewalled(Struct, frozen=True):
-    """Tunnels may start: the table for this interface is loaded, or `may_start_tunnels` accepts the failure."""
+class TunnelsAllowed(Struct, frozen=True):
+    """Which tunnels an interface may have, under the filtering that is in effect."""
 
     mesh: str
     interface: str
+    has_tunnels: bool
+    """False if it may have none at all."""
+    guests: frozenset[IPv6Address] | None = None
+    """The only guests who may have one. None until this daemon has loaded the mesh's rules."""
 
 
 class AdvertisementsChecked(Struct, frozen=True):

@@ -57,7 +57,7 @@ class InterfaceReady(Struct, frozen=True):
     program_version: str = ""
     """The version of the wireguard-go that runs the interface, if it is known."""
     awaits_firewall: bool = False
-    """Whether the interface gets no tunnels until `InterfaceFirewalled`."""
+    """Whether the interface gets no tunnels until `TunnelsAllowed`."""
 
 
 class InterfaceApplied(Struct, frozen=True):

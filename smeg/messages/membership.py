@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from ipaddress import IPv6Address
 
 from msgspec import Struct, field
 
@@ -43,6 +44,8 @@ class MembersChanged(Struct, frozen=True):
     """Nodes that have left, were evicted or have an expired certificate. The inventory says which could return."""
     orphaned: Mapping[NodeKey, Member] = field(default_factory=dict)
     """Nodes whose admission is void, but that are admins or may have another certificate that is valid."""
+    guests: frozenset[IPv6Address] = frozenset()
+    """The addresses of the members and devices with the tag `guest`."""
 
     @property
     def with_hidden(self) -> Members:
@@ -105,6 +108,8 @@ class RulesEnforced(Struct, frozen=True):
     """0 if the mesh has no rules."""
     problem: str = ""
     """Why this host cannot enforce rules. Empty if it can."""
+    has_tunnels: bool = True
+    """False if it therefore has no tunnels, and can relay for nobody."""
 
 
 class DateChanged(Struct, frozen=True):

@@ -7,6 +7,7 @@ import time
 from smeg.commands.declaration import Ask
 from smeg.commands.node import STATUS
 from smeg.commands.rules import RULES, EnforcingMember
+from smeg.edges.system.commands import find_program
 from smeg.errors import LocalError, Problem
 from smeg.problems.host import ACL_FAILED_CLOSED, ACL_FAILED_OPEN, ACL_OUTDATED
 from smeg.steps.polling import poll_for
@@ -36,6 +37,11 @@ def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
             return problem
     message = f"this host has not loaded the rules after {LOAD_TIMEOUT_SECONDS:g} s"
     return Problem("rules-not-loaded", message, "see `smeg-cli rules status`")
+
+
+def await_missing_nftables(ask: Ask, mesh: str) -> Problem | None:
+    """After a join: the problem of a host that lacks nftables, if its mesh needs it. Raises `LocalError`."""
+    return None if find_program("nft") else await_rules_loaded(ask, mesh, version=0)
 
 
 def await_rules_enforced(ask: Ask, mesh: str, version: int) -> list[EnforcingMember]:

@@ -10,7 +10,7 @@ import pytest
 from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.errors import Problem
-from smeg.model.settings.enforced_rules import FallbackPolicy, enforcement_problems, may_start_tunnels
+from smeg.model.settings.enforced_rules import FallbackPolicy, enforcement_problems
 from smeg.model.tunnels.flow import Flow
 from smeg.problems.host import TABLES_NOT_OWNED
 from smeg.problems.nftables import owned_table_remedy
@@ -45,7 +45,7 @@ def status_with(world: World, problems: Iterable[Problem]) -> dict[str, Any]:
         (3, FallbackPolicy.CLOSED, "rules-closed", "blocks all members"),
         (3, FallbackPolicy.EARLIER_RULES, "rules-outdated", "earlier rules"),
         (3, FallbackPolicy.UNKNOWN, "rules-open", "may allow all members"),
-        (3, FallbackPolicy.NO_TUNNELS, "rules-closed", "does not start its tunnels"),
+        (3, FallbackPolicy.NO_TUNNELS, "rules-closed", "has no tunnels"),
         (0, FallbackPolicy.CLOSED, "rules-closed", "blocks all members"),
     ],
 )
@@ -64,21 +64,6 @@ def test_a_host_without_nftables_is_healthy_until_the_mesh_has_rules(world: Worl
     assert status_with(world, enforcement_problems(0, "nft is not installed", FallbackPolicy.OPEN))["healthy"]
     (problem,) = status_with(world, enforcement_problems(1, "nft is not installed", FallbackPolicy.OPEN))["problems"]
     assert "apt install nftables" in problem["hint"]
-
-
-@pytest.mark.parametrize(
-    ("has_rules", "error", "fallback", "may_start"),
-    [
-        (True, "nft did not finish within 45 s", FallbackPolicy.OPEN, False),
-        (True, "Error: refused", FallbackPolicy.UNKNOWN, False),
-        (True, "Error: refused", FallbackPolicy.CLOSED, True),
-        (True, "Error: refused", FallbackPolicy.EARLIER_RULES, True),
-        (True, "nft is not installed", FallbackPolicy.OPEN, True),
-        (False, "Error: refused", FallbackPolicy.OPEN, True),
-    ],
-)
-def test_unfiltered_tunnels_start_only_without_rules_or_without_nft(has_rules, error, fallback, may_start):
-    assert may_start_tunnels(has_rules, error, fallback) is may_start
 
 
 @pytest.mark.parametrize(

@@ -1,23 +1,29 @@
-"""`status` shows a table of access rules that is refused, or whose loading takes long, and the tunnels stay closed."""
+"""Which tunnels a host has while its table of access rules is refused or still loading, and what `status` shows."""
 
 from __future__ import annotations
 
+from ipaddress import IPv6Address
 from random import Random
 
 import pytest
 
 from smeg import messages as m
-from smeg.host.rules_core import LOAD_SECONDS, Rules
+from smeg.host.rules_core import LATE_RULES_SECONDS, LOAD_SECONDS, Rules
+from smeg.model.settings.enforced_rules import FallbackPolicy
 from smeg.replacing import replace
 from tests.helpers.mesh_facts import facts_changed
 from tests.local.admins_world import MESH, AdminsWorld
 
 INTERFACE = "smeg-home"
+GUEST = IPv6Address("fd00::9")
+NO_NFT = "nft is not installed"
+WITHOUT_GUESTS = 3
 
 
 @pytest.fixture(scope="module")
 def versions():
-    """The key of a mesh's founder, and the mesh's facts without rules, and with their versions 1 and 2."""
+    """The key of a mesh's founder, and the mesh's facts without rules, and with their versions 1 to 3.
+    Only the last leaves guests out."""
     world = AdminsWorld(1, hosts=1, admins=1)
     (admin,) = world.hosts
     view = admin.dashboard.find(MESH)
@@ -26,6 +32,9 @@ def versions():
         admin.apply(port)
         world.run(1.0)
         facts.append(view.facts)
+    admin.do("rules-apply", text="allow: [{from: non-guests}]")
+    world.run(1.0)
+    facts.append(view.facts)
     return admin.key, [replace(facts_changed(view.id, each.members), facts=each) for each in facts]
 
 
@@ -37,27 +46,27 @@ class Node:
         self.mesh, self._now = self._facts[0].mesh, 0.0
         self._core = Rules(key, Random(1), lambda: self._now)
         self.has_tunnels = not awaits_firewall
+        self.guests = None
         self.tell(m.MeshStarted(self.mesh, MESH, "fd00::1", INTERFACE))
         self.tell(m.InterfaceReady(self.mesh, INTERFACE, "kernel", 51820, awaits_firewall=awaits_firewall))
 
     def tell(self, message) -> None:
-        self.has_tunnels |= isinstance(message, m.InterfaceFirewalled)
         self._deliver([*self._core.handle(message, self._now), *self._core.settle(self._now)])
 
     def _deliver(self, messages) -> None:
         for message in messages:
             if isinstance(message, m.FilterWanted):
-                self._wanted = message
-            elif isinstance(message, m.InterfaceFirewalled):
-                self.tell(message)
+                self.wanted = message
+            elif isinstance(message, m.TunnelsAllowed):
+                self.has_tunnels, self.guests = message.has_tunnels, message.guests
 
-    def learn(self, version: int) -> None:
-        self.tell(self._facts[version])
+    def learn(self, version: int, guests=()) -> None:
+        facts = self._facts[version]
+        self.tell(replace(facts, members=replace(facts.members, guests=frozenset(guests))))
 
-    def load(self, error: str = "") -> None:
-        if not error:
-            self.tell(m.InterfaceFirewalled(self.mesh, INTERFACE))
-        self.tell(m.FilterLoaded(self.mesh, self._wanted.number, self._wanted.version, error))
+    def load(self, error: str = "", fallback=FallbackPolicy.OPEN, wanted: m.FilterWanted | None = None) -> None:
+        wanted = wanted or self.wanted
+        self.tell(m.FilterLoaded(self.mesh, wanted.number, wanted.version, error, fallback, wanted.guests))
 
     def wait(self, seconds: float) -> None:
         self._now += seconds
@@ -104,18 +113,73 @@ def test_a_change_of_the_rules_that_hangs_is_reported(versions, old: int, new: i
     assert node.codes == []
 
 
-@pytest.mark.parametrize(("has_booted", "code"), [(True, "rules-closed"), (False, "rules-open")])
-def test_a_refusal_of_the_table_that_denies_all_is_reported(versions, has_booted: bool, code: str) -> None:
-    node = Node(versions, awaits_firewall=has_booted)
+@pytest.mark.parametrize(("is_new", "code"), [(True, "rules-closed"), (False, "rules-open")])
+def test_a_refusal_of_the_table_that_denies_all_is_reported(versions, is_new: bool, code: str) -> None:
+    node = Node(versions, awaits_firewall=is_new)
     node.load("Error: refused")
-    assert (node.codes, node.has_tunnels) == ([code], not has_booted)
+    assert (node.codes, node.has_tunnels) == ([code], not is_new)
     node.load()
     assert (node.codes, node.has_tunnels) == ([], True)
 
 
-@pytest.mark.parametrize("has_booted", [True, False])
-def test_a_host_without_nft_has_no_problem_while_its_rules_are_unknown(versions, has_booted: bool) -> None:
-    node = Node(versions, awaits_firewall=has_booted)
-    node.load("nft is not installed")
+@pytest.mark.parametrize("fallback", FallbackPolicy)
+def test_a_new_interface_whose_rules_are_refused_gets_tunnels_only_under_another_filter(versions, fallback) -> None:
+    node = Node(versions, awaits_firewall=True)
+    node.learn(1)
+    node.load("Error: refused", fallback)
+    assert node.has_tunnels == (fallback in (FallbackPolicy.CLOSED, FallbackPolicy.EARLIER_RULES))
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+def test_a_host_without_nft_has_no_problem_while_its_rules_are_unknown(versions, is_new: bool) -> None:
+    node = Node(versions, awaits_firewall=is_new)
+    node.load(NO_NFT)
     node.wait(LOAD_SECONDS)
-    assert node.codes == []
+    assert (node.codes, node.has_tunnels) == ([], not is_new)
+
+
+@pytest.mark.parametrize(("version", "guests"), [(1, ()), (0, [GUEST])])
+def test_a_host_without_nft_has_no_tunnels_while_its_mesh_has_rules_or_guests(versions, version, guests) -> None:
+    node = Node(versions, awaits_firewall=True)
+    for _ in range(2):
+        node.learn(0)
+        node.load(NO_NFT)
+        assert (node.codes, node.has_tunnels) == ([], True)
+        node.learn(version, guests)
+        node.load(NO_NFT)
+        assert (node.codes, node.has_tunnels) == (["rules-closed"], False)
+    node.load()
+    assert (node.codes, node.has_tunnels) == ([], True)
+
+
+def test_only_a_guest_waits_for_the_table_that_limits_her(versions) -> None:
+    node = Node(versions, awaits_firewall=True)
+    node.learn(0)
+    open_table = node.wanted
+    node.learn(WITHOUT_GUESTS, [GUEST])
+    node.load(wanted=open_table)
+    node.load("Error: refused")
+    node.wait(10 * LOAD_SECONDS)
+    assert (node.has_tunnels, node.guests) == (True, set())
+    node.load()
+    assert node.guests == {GUEST}
+
+
+@pytest.mark.parametrize("version", [0, 1])
+def test_a_new_guest_whom_the_rules_do_not_limit_waits_for_newer_rules(versions, version: int) -> None:
+    node = Node(versions, awaits_firewall=True)
+    node.learn(version)
+    node.learn(version, [GUEST])
+    node.wait(LATE_RULES_SECONDS - 1)
+    node.load()
+    assert node.guests == set()
+    node.wait(1)
+    node.load()
+    assert node.guests == {GUEST}
+
+
+def test_a_guest_from_before_a_restart_waits_for_no_newer_rules(versions) -> None:
+    node = Node(versions, awaits_firewall=False)
+    node.learn(0, [GUEST])
+    node.load()
+    assert node.guests == {GUEST}

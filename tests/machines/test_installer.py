@@ -182,10 +182,11 @@ def test_what_cannot_work_is_refused_before_anything_changes(bed: Bed) -> None:
 
     one.run("rm -r /srv/debian")
     assert "nftables could not be installed" in refusal(one, installer)
-    one.run("mount -t tmpfs -o size=50m tmpfs /mnt")
-    assert "only 50 MB are free" in refusal(one, f"{installer} --optional-nftables --prefix /mnt/smegmesh")
+    assert "nftables could not be installed" in refusal(one, f"{installer} --optional-nftables")
+    one.run("ln -s /bin/true /usr/sbin/nft; mount -t tmpfs -o size=50m tmpfs /mnt")
+    assert "only 50 MB are free" in refusal(one, f"{installer} --prefix /mnt/smegmesh")
     assert one.run("find /opt /mnt -mindepth 1") == ""
-    one.run(f"{installer} --optional-nftables")
+    one.run(installer)
     assert "another format" in refusal(one, f"{another_build(one, hash='new', state_format='9.9')} upgrade")
 
 

@@ -36,6 +36,7 @@ from smeg.errors import LocalError
 from smeg.local.codes.short_codes import Code, is_code, parse_code
 from smeg.steps.granting import hint_with_admins, name_for_command
 from smeg.steps.joining import MAX_TOKEN
+from smeg.steps.rules_wait import await_missing_nftables
 from smeg.text_decoding import decode
 
 MAX_INPUT_BYTES = 4 * MAX_TOKEN
@@ -66,6 +67,9 @@ def join_mesh(settings: CliSettings, file: str | None) -> None:
         membership = settings.ask(JOIN_MESH(request))
     remove_cached_token(invitation)
     settings.show(membership, partial(show_new_membership, settings))
+    if problem := await_missing_nftables(settings.ask, membership["mesh"]["id"]):
+        report("problem", problem.message)
+        report("hint", problem.hint)
     if "other_tags" in membership:
         report_other_tags(membership["mesh"]["name"], membership["other_tags"], settings.ask)
     if "other_expiry" in membership:

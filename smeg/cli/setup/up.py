@@ -60,6 +60,7 @@ from smeg.steps.ipv4 import own_ipv4
 from smeg.steps.join_codes import new_join_code
 from smeg.steps.pings import MAX_PINGED, ping_all
 from smeg.steps.polling import poll_for
+from smeg.steps.rules_wait import await_missing_nftables
 
 _FIRST_REPLY_TIMEOUT = 30.0
 """Seconds to wait for the first member to reply to a ping, unless --timeout is given."""
@@ -192,12 +193,14 @@ def up(
 
     has_joined = membership.get("did") == "joined"
     try:
-        reached, silent = ({}, {}) if no_ping else _ping_members(settings, mesh_id, has_joined, deadline)
+        lacks_nftables = await_missing_nftables(settings.ask, mesh_id) is not None
+        skips_pings = no_ping or lacks_nftables
+        reached, silent = ({}, {}) if skips_pings else _ping_members(settings, mesh_id, has_joined, deadline)
     except LocalError as error:
         if error.problem.code == "unknown-mesh":
             check_not_evicted(settings)
         raise
-    is_isolated = bool(silent) and not reached
+    is_isolated = lacks_nftables or (bool(silent) and not reached)
     if code_or_token is not None and not is_isolated:
         remove_cached_token(code_or_token)
 
@@ -209,7 +212,7 @@ def up(
     setup["changed"] |= not membership.get("already")
 
     wants_invite = not (no_invite or was_down or url)
-    result = _collect_result(settings, setup, reached, silent, wants_invite)
+    result = _collect_result(settings, setup, reached, silent, wants_invite, is_isolated)
     settings.show(result, lambda _: _show_result(result, wants_invite, settings.ask))
     is_unhealthy = is_isolated or "ipv4_refusal" in result or bool(result["port_problems"])
     return UNHEALTHY if is_unhealthy else 0
@@ -223,7 +226,12 @@ def _sign_on_url(invitation: str | None) -> str | None:
 
 
 def _collect_result(
-    settings: CliSettings, setup: _Setup, reached: dict[str, str], silent: dict[str, str], wants_invite: bool
+    settings: CliSettings,
+    setup: _Setup,
+    reached: dict[str, str],
+    silent: dict[str, str],
+    wants_invite: bool,
+    is_isolated: bool,
 ) -> _Result:
     """Wait for the members' DNS names, create a join code if one is wanted, and assemble the command's output."""
     mesh_id = setup["mesh"]["id"]
@@ -235,7 +243,6 @@ def _collect_result(
     dns_name_of = dns_names(settings, mesh_id)
     join_command, note, firewall_commands = _next_steps(settings, mesh_id, wants_invite)
 
-    is_isolated = bool(silent) and not reached
     problems = settings.ask(STATUS({"mesh": mesh_id}))["problems"] if is_isolated else []
     return {
         **setup,

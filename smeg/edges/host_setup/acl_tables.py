@@ -30,15 +30,13 @@ class AclTables:
         """Load the tables that have changed. `check_all`: also restore the others if the kernel's differ.
 
         After a failure, `FilterLoaded` has the error and the `fallback` that is in effect instead. The Rules actor
-        then decides whether tunnels may start."""
+        then decides which tunnels are allowed."""
         out: list[Message] = []
         meshes = self.wanted.keys() if check_all else self._changed_meshes
         for wanted in [self.wanted[mesh] for mesh in meshes if mesh in self.wanted]:
             error = self._tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
-            if not error:
-                out.append(m.InterfaceFirewalled(wanted.mesh, wanted.interface))
             fallback = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
-            out.append(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback))
+            out.append(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback, wanted.guests))
         self._changed_meshes.clear()
         return out
 

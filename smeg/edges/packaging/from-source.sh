@@ -191,7 +191,7 @@ case $1 in
       build_folder "$(dirname "$prefix")"
     fi
     echo "Installing smegmesh in $prefix ..."
-    sh "$folder/install" --prefix "$prefix" --optional-nftables
+    sh "$folder/install" --prefix "$prefix"
     ;;
   deb)
     python=/usr/bin/python3

@@ -35,7 +35,6 @@ Commands:
 Options:
   --prefix FOLDER           Where to install. Default: where smegmesh is installed, or /opt/smegmesh.
   --confirm-within SECONDS  For upgrade. Default: 120.
-  --optional-nftables       For install: continue if nftables cannot be installed.
   --unless-confirmed        For go-back: do nothing unless an upgrade waits for `confirm`.
 END
 }
@@ -197,8 +196,6 @@ ensure_nftables() {
     return
   elif install_nftables; then
     echo "nftables was installed."
-  elif [ "$nftables" = optional ]; then
-    echo "note: nftables could not be installed. Access rules, exit nodes and subnet routers need it." >&2
   else
     fail "nftables could not be installed, and so smegmesh was not installed" "install nftables, and try again"
   fi
@@ -513,7 +510,6 @@ upgrade() {
   has_systemd || fail "this machine has no systemd, and so cannot roll back automatically" "$plainly"
   is_installation "$prefix" || fail "smegmesh is not installed in $prefix" "$plainly"
   require_same_state_format "$here" "$plainly"
-  nftables=optional
   if is_current; then
     install_folder
     return
@@ -585,7 +581,7 @@ uninstall() {
 }
 
 read_arguments() {
-  action=install prefix=$(default_prefix) seconds=120 nftables=required unless_confirmed=no
+  action=install prefix=$(default_prefix) seconds=120 unless_confirmed=no
   while [ $# != 0 ]; do
     case $1 in
       install | upgrade | confirm | go-back | uninstall | check | check-prefix) action=$1 ;;
@@ -597,7 +593,7 @@ read_arguments() {
         if [ "$1" = --prefix ]; then prefix=$2; else seconds=$2; fi
         shift
         ;;
-      --optional-nftables) nftables=optional ;;
+      --optional-nftables) ;; # Accepted for existing scripts, and ignored.
       --unless-confirmed) unless_confirmed=yes ;;
       *) fail "unknown argument: $1" "see \`$0 --help\`" ;;
     esac

@@ -61,6 +61,7 @@ def pack_with_nfpm(tools: Tools, folder: Path, kind: Kind, output: Path, key: Pa
     """Pack a folder with a bundled Python. Only an .rpm is signed, because apt verifies the repository instead."""
     manifest = read_manifest(folder)
     scripts = {"postinstall": "postinst", "preremove": "prerm", "postremove": "postrm"}
+    system = ["libc6 (>= 2.28)", "passwd"] if kind == "deb" else ["glibc >= 2.28", "/usr/sbin/useradd"]
     with _package_tree(folder, kind) as root:
         settings = {
             **_COMMON_FIELDS,
@@ -70,8 +71,7 @@ def pack_with_nfpm(tools: Tools, folder: Path, kind: Kind, output: Path, key: Pa
             "arch": ARCHITECTURES[manifest.processor].go,
             "description": _DESCRIPTION,
             "license": "MIT",
-            "depends": ["libc6 (>= 2.28)", "passwd"] if kind == "deb" else ["glibc >= 2.28", "/usr/sbin/useradd"],
-            "recommends": ["nftables"],
+            "depends": [*system, "nftables"],
             "suggests": _SUGGESTS,
             "scripts": {when: str(_SCRIPTS / name) for when, name in scripts.items()},
             "disable_globbing": True,
@@ -109,8 +109,8 @@ def _pack_own_environment(output: Path) -> Path:
             "architecture": architecture,
             **_COMMON_FIELDS,
             "installed-size": sum(file.stat().st_size // 1024 + 1 for file in files),
-            "depends": f"python3 (>= 3.{minor}), python3 (<< 3.{minor + 1}), passwd",
-            "recommends": "nftables, wireguard-go",
+            "depends": f"python3 (>= 3.{minor}), python3 (<< 3.{minor + 1}), passwd, nftables",
+            "recommends": "wireguard-go",
             "suggests": ", ".join(_SUGGESTS),
             "description": textwrap.indent(_DESCRIPTION, " ").lstrip(),
         }

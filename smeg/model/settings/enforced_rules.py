@@ -35,7 +35,7 @@ class FallbackPolicy(Enum):
     """The last loaded rules still apply, to the members that were known then."""
     UNKNOWN = auto()
     NO_TUNNELS = auto()
-    """No table has been loaded since the boot, so the tunnels still wait."""
+    """The interface has no WireGuard peers: it is new and has no table, or nftables is not installed."""
 
 
 _FALLBACK_PROBLEMS = {
@@ -43,19 +43,17 @@ _FALLBACK_PROBLEMS = {
     FallbackPolicy.CLOSED: (ACL_FAILED_CLOSED, "blocks all members"),
     FallbackPolicy.EARLIER_RULES: (ACL_OUTDATED, "still enforces earlier rules"),
     FallbackPolicy.UNKNOWN: (ACL_FAILED_OPEN, "may allow all members"),
-    FallbackPolicy.NO_TUNNELS: (ACL_FAILED_CLOSED, "does not start its tunnels"),
+    FallbackPolicy.NO_TUNNELS: (ACL_FAILED_CLOSED, "has no tunnels"),
 }
 
 
-def may_start_tunnels(has_rules: bool, error: str, fallback: FallbackPolicy) -> bool:
-    """Whether tunnels may start although their table has failed to load. Installing nftables is optional."""
-    is_filtered = fallback in (FallbackPolicy.CLOSED, FallbackPolicy.EARLIER_RULES)
-    return not has_rules or is_filtered or nft_remedy(error) == "nft_missing"
+def is_nft_missing(error: str) -> bool:
+    return nft_remedy(error) == "nft_missing"
 
 
 def enforcement_problems(version: int, error: str, fallback: FallbackPolicy, must_deny: bool = False) -> list[Problem]:
     """The problem to report if loading this `version` of the rules (0 if there are none) has failed with `error`.
-    `must_deny`: whether the host needs a filter even without a version, because its rules are unknown or lost."""
+    `must_deny`: whether the host needs a filter even without a version, because of guests, or unknown or lost rules."""
     is_rightly_open = version == 0 and not must_deny and fallback in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)
     if not error or is_rightly_open:
         return []

@@ -58,7 +58,7 @@ acls.update(m.FilterWanted("mesh", "eth0", None))
 os.environ["REFUSED"] = "."
 assert acls.load(check_all=False) == [m.FilterLoaded("mesh", 0, 0, "Error: refused")]
 os.environ["REFUSED"] = "nothing at all"
-assert acls.load(check_all=True) == [m.InterfaceFirewalled("mesh", "eth0"), m.FilterLoaded("mesh", 0, 0)]
+assert acls.load(check_all=True) == [m.FilterLoaded("mesh", 0, 0)]
 """
 RELAY = """
 import os

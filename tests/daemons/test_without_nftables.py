@@ -1,0 +1,65 @@
+"""A host without nftables has no tunnels while its mesh has rules or guests, and says so."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.helpers.nodes import Node, all_at_once, form_mesh, make_world, wait_for
+
+pytestmark = pytest.mark.slow
+
+MESH = "home"
+NFT = "$(realpath $(command -v nft || echo /usr/sbin/nft))"
+
+
+@pytest.fixture
+def nodes() -> Iterator[tuple[Node, Node, Node]]:
+    """An admin, a peer without `nft`, and a client. They have not been started."""
+    with make_world() as world:
+        admin, bare = (Node(world.host(name), world.wireguard()) for name in ("ada", "bare"))
+        bare.host.run(["sh", "-c", f"echo {NFT} >hidden; mount --bind /dev/null $(cat hidden)"])
+        yield admin, bare, Node(world.host("laptop"), world.wireguard(), role="client")
+
+
+def apply_rules(admin: Node) -> None:
+    admin.call("rules-apply", mesh=MESH, text="allow: [{from: [ada, non-guests], to: ada}]")
+
+
+def is_closed(node: Node) -> bool:
+    return "rules-closed" in node.problems() and not node.wireguard_peers()
+
+
+def test_the_join_names_the_package_and_the_tunnels_follow_the_rules_and_the_guests(nodes) -> None:
+    admin, bare, _ = nodes
+    all_at_once([admin.start, bare.start])
+    admin.call("new-mesh", name=MESH)
+    apply_rules(admin)
+    joined = bare.cli("join-mesh", "-", input=admin.call("invite", mesh=MESH)["token"])
+    assert "install nftables" in joined.stderr
+    assert is_closed(bare)
+
+    admin.call("rules-remove", mesh=MESH)
+    wait_for("it answers", lambda: admin.pings(bare.address(MESH)), 30)
+    admin.call("grant", mesh=MESH, node="ada", tags=["guest"])
+    wait_for("a guest closes it", lambda: is_closed(bare), 10)
+
+
+@pytest.mark.long
+def test_clients_leave_it_and_it_recovers_once_nftables_is_installed(nodes) -> None:
+    admin, bare, laptop = nodes
+    all_at_once(node.start for node in nodes)
+    form_mesh(list(nodes), MESH)
+    wait_for("it answers", lambda: laptop.pings(bare.address(MESH)), 30)
+
+    apply_rules(admin)
+    wait_for("the rules close it", lambda: is_closed(bare), 10)
+    wait_for("the admin relays", lambda: admin.members(MESH)["laptop"]["via"][0]["name"] == "ada", 30)
+    wait_for("the others work", lambda: laptop.pings(admin.address(MESH)), 30)
+    said = bare.cli("up", "--no-invite", check=False)
+    assert (said.returncode, "install nftables" in said.stderr) == (3, True), said
+
+    bare.host.run(["sh", "-c", "umount $(cat hidden)"])
+    wait_for("allowed packets pass", lambda: bare.pings(admin.address(MESH)), 60)
+    assert not admin.pings(bare.address(MESH))
