@@ -164,7 +164,8 @@ def _problem_and_exit_status(error: Exception) -> tuple[Problem, int]:
             return Problem("system", message, "`smeg-cli doctor` checks this host for problems"), FAILED
         case _:
             # The text of the exception may contain secrets from the input.
-            return Problem("internal", f"smeg-cli has a bug: {type(error).__name__}", "please report it"), FAILED
+            hint = "after an upgrade, run `smeg-cli service restart` first; if that does not help, please report it"
+            return Problem("internal", f"smeg-cli has a bug: {type(error).__name__}", hint), FAILED
 
 
 def report(label: str, text: str) -> None:

@@ -118,6 +118,7 @@ class RulesParser(YamlReader):
         found = self._entries(groups_node, "groups", "a mapping: a group's name, then who is in it")
         for name, (line, node) in list(found.items())[:MAX_GROUPS]:
             try:
+                _check_encoding(name)
                 group = label(name)
             except ValueError as error:
                 self.add_mistake(line, f"groups.{shown_key(name)}", str(error), "letters, digits and -")
@@ -275,8 +276,7 @@ def canonical_name(text: str) -> str:
     name = text.strip()
     if not name:
         raise ValueError("is empty")
-    if "\N{REPLACEMENT CHARACTER}" in name:
-        raise ValueError("has bytes that are not UTF-8 (save the file as UTF-8)")
+    _check_encoding(name)
     try:
         return _valid_name(name)
     except ValueError:
@@ -286,6 +286,11 @@ def canonical_name(text: str) -> str:
         if not advice:
             raise
         raise ValueError(f"is {short_repr(name)} ({advice})") from None
+
+
+def _check_encoding(name: str) -> None:
+    if "\N{REPLACEMENT CHARACTER}" in name:
+        raise ValueError("has bytes that are not UTF-8 (save the file as UTF-8)")
 
 
 def _valid_name(name: str) -> str:

@@ -126,7 +126,7 @@ def test_non_guests_is_refused_while_it_runs(world):
     with pytest.raises(LocalError) as caught:
         admin.do("rules-apply", text=STAFF_ONLY)
     assert caught.value.problem.code == "old-version"
-    assert "old: runs an unsupported version" in admin.refuses(*INVITE_GUEST)["message"]
+    assert "old: its version from before 1.9.0 may refuse everybody" in admin.refuses(*INVITE_GUEST)["message"]
     assert admin.rules()["text"] is None
 
 
@@ -135,6 +135,17 @@ def test_an_offline_one_holds_back_neither_non_guests_nor_a_guest(world):
     switch_off(world)
     assert admin.does(*INVITE_GUEST)["token"]
     assert "non-guests" in admin.rules()["text"]
+
+
+def test_a_possible_lockout_is_named_before_it_returns_and_afterwards(world):
+    admin, old, _ = world.hosts
+    switch_off(world)
+    (row,) = admin.dashboard.rules(MESH, admin.runtime.wall()).check(STAFF_ONLY)["unable"]
+    assert "may refuse everybody" in row["problem"]
+    admin.do("rules-apply", text=STAFF_ONLY)
+    old.start(protocol=GOSSIP_OF_1_8)
+    assert world.run(30, lambda: ("problems", "unsupported-version") in reported(admin))
+    assert "may refuse everybody" in reported(admin)["problems", "unsupported-version"]["message"]
 
 
 def test_expiries_and_revocations_warn_of_it(world):

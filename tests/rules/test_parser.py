@@ -43,6 +43,7 @@ def mistakes(text: str) -> list[tuple[int, str]]:
         ("allow:\n  - to: web.", 2, "did you mean web?"),
         ("allow:\n  - to:", 2, "to: is empty"),
         ("allow:\n  - to: b\ufffdro", 2, "save the file as UTF-8"),
+        ("groups:\n  b\ufffdro: [ada]\nallow: []", 2, "save the file as UTF-8"),
         ("allow: []\ndeny: [{from: ada}]", 2, "everything else is refused"),
         ("allow:\n  - {}", 2, "from: all"),
         ("allow:\n  - {from: adda}", 2, "did you mean ada?"),

@@ -12,6 +12,8 @@ from smeg.errors import Problem
 from smeg.gossip_versions import is_unsupported
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.members import UNSUPPORTED_OFFLINE, UNSUPPORTED_VERSION
+from smeg.rules.guests import NON_GUESTS
+from smeg.rules.signed_rules import SignedRules, rules_of
 
 SETTLE_SECONDS = 5.0
 """For up to this long after the first contact, offline members still count as alive."""
@@ -33,7 +35,7 @@ def unsupported_members(view: MeshView, own: NodeKey, now: float) -> Iterator[Pr
             running.append(member)
 
     if running:
-        effect = "may ignore rules, expiries and evictions"
+        effect = unsupported_effect(rules_of(view.facts.settings.rules.setting))
         message = f"these members of {view.name} run a version before 1.9.0, and {effect}: {_names(running)}"
         yield UNSUPPORTED_VERSION.problem(message, mesh=view.name)
     if offline:
@@ -42,6 +44,13 @@ def unsupported_members(view: MeshView, own: NodeKey, now: float) -> Iterator[Pr
         admins = [member for member in offline if member.key in admin_nodes]
         remedy = "admins" if admins else DEFAULT_REMEDY
         yield UNSUPPORTED_OFFLINE.problem(message, remedy, mesh=view.name, admins=_names(admins))
+
+
+def unsupported_effect(rules: SignedRules) -> str:
+    """What such a member may get wrong. On it, `non-guests` matches nobody."""
+    if rules.uses_non_guests:
+        return f"may refuse everybody, because the rules use {NON_GUESTS}, and may ignore expiries and evictions"
+    return "may ignore rules, expiries and evictions"
 
 
 def _names(members: Sequence[Member]) -> str:
