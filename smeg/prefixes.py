@@ -6,10 +6,11 @@ from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import lru_cache
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses, ip_network
-from typing import Any
+from typing import Any, TypeVar
 
 CACHE_SIZE = 1 << 14
 Network = IPv4Network | IPv6Network
+_AnyNetwork = TypeVar("_AnyNetwork", bound=Network)
 ALL_MESHES = "fd00::/8"
 """Contains the prefix of every mesh, including those that are bridged later."""
 
@@ -65,6 +66,18 @@ def parse_networks(texts: Iterable[str]) -> list[Network]:
 
 def is_within(network: Network, others: Iterable[Network]) -> bool:
     return any(network[0] in other and network[-1] in other for other in others)
+
+
+def not_within(networks: Iterable[_AnyNetwork], others: Collection[Network]) -> list[_AnyNetwork]:
+    """The networks that none of the `others` contains. Unlike `is_within`, it is fast for thousands of them."""
+    exact = frozenset(others)
+    lengths = {each.prefixlen for each in exact}
+    found = []
+    for network in networks:
+        wider = (network.supernet(new_prefix=length) for length in lengths if length < network.prefixlen)
+        if network not in exact and exact.isdisjoint(wider):
+            found.append(network)
+    return found
 
 
 def disjoint_from(networks: Iterable[Network], avoided: Collection[Network]) -> list[Network]:

@@ -15,6 +15,7 @@ from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.shares import Share, range_of
 from smeg.model.settings.service_addresses import ServiceAddress
+from smeg.prefixes import not_within
 
 _NOT_INTERNET = ("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16",
                  "224.0.0.0/4", "255.255.255.255", "::1", "fc00::/7", "fe80::/10", "ff00::/8")  # fmt: skip
@@ -219,7 +220,31 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def remote_subnets(self) -> list[Network]:
-        return [network for mesh in self.meshes for network in mesh.remote_subnets]
+        """The subnets that are routed into the meshes, with or without a router."""
+        with_router = (network for mesh in self.meshes for network in mesh.remote_subnets)
+        return list(dict.fromkeys((*with_router, *self.kept_subnets)))
+
+    @cached_property
+    def served(self) -> list[Network]:
+        return [network for mesh in self.meshes for network in mesh.served]
+
+    @cached_property
+    def offline(self) -> list[Network]:
+        """The offered subnets and bridged meshes of which at least a part has no next hop."""
+        offered = (network for mesh in self.meshes for network in (*mesh.offered_subnets, *mesh.bridged))
+        return not_within(offered, self.served)
+
+    @cached_property
+    def kept_subnets(self) -> dict[Network, str]:
+        """The subnets that stay routed into a mesh without a router, each with the interface. A host with an address
+        in one is probably at that site, and uses its own routes. A bridge of containers is no such evidence."""
+        addresses = [each.ip for link in self.facts.links if not link.is_for_containers for each in link.addresses]
+        at_site = {subnet for subnet in self.offline if any(address in subnet for address in addresses)}
+        kept = {}
+        for mesh in self.meshes:
+            outside_meshes = not_within(mesh.offered_subnets, self.own_meshes)
+            kept.update({subnet: mesh.interface for subnet in outside_meshes if subnet not in at_site})
+        return kept
 
     @cached_property
     def shadowed_servers(self) -> list[Network]:
@@ -256,6 +281,8 @@ class Layout(Struct, frozen=True, dict=True):
             "exit_devices": self.exit_devices,
             "foreign_devices": exit_devices_added_elsewhere,
             "shared": self.remote_subnets,  # Shared by others, unlike `settings.shared`.
+            "offline": self.offline,
+            "served": self.served,
             "local": [*directly_connected, *self.shadowed_servers],
             "public_links": self.public_links,
             "not_internet": NOT_INTERNET,

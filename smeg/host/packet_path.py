@@ -16,6 +16,7 @@
 | `@own`; `@meshes`; `@local` | this host's mesh addresses; the meshes' networks; its directly connected networks |
 | `@near`; `@private` | local destinations, which bypass the exit node; local sources, which use it |
 | `@shared`; `@offered` | other members' subnets; the subnets for which this host is the subnet router |
+| `@offline`; `@served` | the subnets and bridged meshes without a router; the prefixes that have one |
 | `@invited`; `@translated` | those of `@offered` that may initiate connections; those reached with source NAT |
 | `@opened`; `@inside` | interfaces on which only smegmesh enabled forwarding; LANs whose gateway is this host |
 | `@devices`; `@exit_devices` | phones and the like; those that send their internet traffic through this host |
@@ -58,6 +59,7 @@ from smeg.host.nft_text import (
     DualStackTable,
     only_ipv,
 )
+from smeg.host.offline_subnets import rejecting_chains
 from smeg.model.host_setup.firewall_openings import CONTAINER_DNS, DNS_LISTENER_PORT
 from smeg.model.host_setup.host_plan import MeshOnHost
 from smeg.model.host_setup.kernel_routing import GOSSIP_DSCP, SINK_INTERFACE
@@ -114,7 +116,7 @@ def packet_path(layout: Layout) -> str:
     steps = (
         _guard_addresses, _remember_requests, mapped_subnet_chains, service_address_chains, _redirect_queries,
         _redirect_to_exit_dns, _redirect_containers, _mark_arriving, _mark_own, _filter_for_exit, _filter,
-        _reset_captured, _translate_sources, _kill_switch, loop_chains, _count_traffic,
+        rejecting_chains, _reset_captured, _translate_sources, _kill_switch, loop_chains, _count_traffic,
     )  # fmt: skip
     for step in steps:
         for name, hook, rules in step(layout):

@@ -12,6 +12,7 @@ from smeg.config.configuration import Config
 from smeg.errors import Problem
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
+from smeg.host.offline_subnets import floating_routes
 from smeg.host.packet_path import packet_path
 from smeg.host.routing_rules import routing_rules
 from smeg.model.addressing.ipv4 import last_quarter
@@ -77,7 +78,7 @@ def plan_host(
         packet_path=Filter(packet_path(layout), has_owned_copy=needs_owned_copy) if needs_table else None,
         at_boot=_boot_table(layout),
         addresses={mesh.interface: mesh.address.ip for mesh in usable if mesh.address is not None},
-        routes=frozenset([*_ipv4_routes(layout), *_kill_switch_routes(layout)]),
+        routes=frozenset([*_ipv4_routes(layout), *floating_routes(layout), *_kill_switch_routes(layout)]),
         rules=frozenset(routing_rules(layout, gossip_ports)),
         sysctls=forwarding.sysctls(),
         persistent_sysctls=forwarding.persistent_sysctls(),
@@ -116,6 +117,7 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
 
 def _without_ipv4(mesh: MeshOnHost) -> MeshOnHost:
     ipv6 = tuple(each for each in mesh.remote_subnets if each.version == 6)
+    mesh = replace(mesh, offered_subnets=tuple(each for each in mesh.offered_subnets if each.version == 6))
     return replace(mesh, address=None, has_ipv4_exit=False, remote_subnets=ipv6, local_subnets=(), device_network=None)
 
 

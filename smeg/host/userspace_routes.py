@@ -9,6 +9,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.names.named_mesh import NamedMesh
 from smeg.names.zone import Zone
+from smeg.prefixes import Network
 
 Address = IPv4Address | IPv6Address
 Destinations = list[tuple[str, Address]]
@@ -56,6 +57,11 @@ class UserspaceRoutes:
             if mesh is not None:
                 found.append((mesh.interface, address))
         return found
+
+    def offers_with(self, addresses: Iterable[Address]) -> list[Network]:
+        """The shared subnets and bridged meshes that contain any of these addresses, even those without a router."""
+        meshes = self._zone.started.values()
+        return [network for address in addresses for mesh in meshes for network in mesh.routing.offers_with(address)]
 
     def is_in_zone(self, host: str) -> bool:
         """Whether a name is below the meshes' DNS suffix, even if this node has left that mesh."""

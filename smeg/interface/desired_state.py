@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from hashlib import sha256
 from ipaddress import IPV6LENGTH, IPv4Network, IPv6Interface, IPv6Network
+from itertools import chain
 from operator import attrgetter
 
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
@@ -24,6 +25,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.interface.former_keys import former_peers
+from smeg.interface.offline_subnets import subnets_to_blackhole
 from smeg.model.addressing import ipv4
 from smeg.model.routes.load_balancing import OVERLAY_BITS
 from smeg.model.tracked_map import TrackedMap
@@ -101,8 +103,10 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
     wanted = (*(device.wireguard for device in view.static_clients), *without_prefixes)
     taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
     others = dict(_device_peers(view, taken)) | {key: WgPeer(key) for key in without_prefixes if key not in taken}
+    blocked = subnets_to_blackhole(view, chain(peers.values(), others.values()))
     if view.blocked and hops.default is not None:  # That tunnel allows the whole overlay.
-        blocked = (each for each in view.blocked - _reserved_addresses(view) if not _is_member_address(each, view))
+        blocked += (each for each in view.blocked - _reserved_addresses(view) if not _is_member_address(each, view))
+    if blocked:
         others[BLACKHOLE_KEY] = WgPeer(BLACKHOLE_KEY, tuple(sorted(blocked)))
 
     return InterfaceState(

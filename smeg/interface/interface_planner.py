@@ -112,7 +112,7 @@ class InterfacePlanner:
             case m.RoutesChanged():
                 view = replace(view, routes=message.routes, own_routes=message.own_routes, ipv4=message.ipv4)
                 view = replace(view, ipv4_addresses=message.ipv4_addresses, device_ipv4=message.device_ipv4)
-                self._replan_with(replace(view, blocked=message.blocked))
+                self._replan_with(replace(view, blocked=message.blocked, offered=message.offered))
             case m.InterfaceConfigured():
                 self._replan_with(replace(view, mtu=message.mtu, keepalive=message.keepalive))
             case m.DialBacksExpected():  # Temporary keys with which others test whether this node is reachable.

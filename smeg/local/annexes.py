@@ -46,7 +46,7 @@ def non_route_bodies(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
         seniority.LABEL: seniority.body(advertised.held_for),  # How long this node has held disputed addresses.
         exit_chains.LABEL: exit_chains.body(advertised.chain),  # Its upstream exit nodes.
         # The prefixes that it cannot forward to.
-        withheld_offers.LABEL: withheld_offers.body(advertised.withheld, advertised.impaired),
+        withheld_offers.LABEL: withheld_offers.body(advertised.withheld, advertised.impaired, advertised.unserved),
         lan_addresses.LABEL: lan_addresses.body(advertised.lan_addresses),
     }
     return {label: body for label, body in bodies.items() if body}

@@ -55,6 +55,8 @@ class View(Struct, frozen=True, dict=True):
     """Members whose daemon is down while the host is up."""
     blocked: frozenset[IPv6Network] = frozenset()
     """The addresses of expired devices that an unsupported peer may still serve."""
+    offered: frozenset[IPv6Network] = frozenset()
+    """The subnets and bridged meshes that this node accepts, even those without a router. IPv4 is IPv4-mapped."""
 
     def state_of(self, member: NodeKey) -> PathState:
         return self.states.get(member, DEFAULT_STATE)

@@ -41,6 +41,7 @@ from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import routable_shares
 from smeg.routing.across_meshes import ambiguous_names, bridged_by_others, hop_proofs, own_chain, with_names
 from smeg.routing.advertisement_labels import advertised, read_advertisement
+from smeg.routing.offered_prefixes import read_offers
 from smeg.routing.own_offers import LOOP, NO_EXIT, UplinkHealth
 from smeg.routing.path_vector import PathVector
 from smeg.routing.problems import advertise_refused, bridged_elsewhere, duplicate_mesh_name, exit_loop, offer_limited
@@ -159,6 +160,7 @@ class RoutingTable(Scheduled):
         for routed in self._meshes.values():
             routed.update_own_routes(schedule, self._policy.shard_bits)
             routed.update_dns_fallback()
+            routed.update_unserved(self._policy.shares, self._lost_behind_bridge(routed))
 
         # Steps 4 and 5. The routes of all meshes go first, because an advertisement waits for its route.
         meshes = [routed for _, routed in sorted(self._meshes.items())]
@@ -277,11 +279,13 @@ class RoutingTable(Scheduled):
         self.path_vector.join(mesh, routed.position, routed.policy.bridge)
         routed.update_device_routes()
 
-        # Read which subnets other members offer only as a last resort. The IPv4 routes depend on that.
+        changed = self._check_advertisements(routed, now)
+
+        # Read which subnets other members withhold, or offer only as a last resort. IPv4 depends on that.
+        routed.offers_of_others = read_offers(routed.received, self._own, self._mesh_prefixes)
         routed.update_impaired_routers()
         self._update_ipv4(routed, now)
-
-        changed = self._check_advertisements(routed, now)
+        routed.update_offered(self._policy.offers)
 
         # Tell the path vector which exit nodes and subnet routers are impaired, so that it prefers the others.
         routed.faulty_exits.update(routed.received, routed.ipv4.addresses())
@@ -298,7 +302,9 @@ class RoutingTable(Scheduled):
         subnets = routable_shares(self._policy.shares, without_host_route)
         routed.services.verdicts = self._service_verdicts.get(routed.id, {})
         routed.services.domain = f"{routed.name}.{self._policy.dns_zone}"
-        routed.update_ipv4(subnets, needed=self._policy.ipv4, wall=self._wall(), now=now)
+        # Without an address, the host could not keep a withheld subnet off its default route.
+        needed = self._policy.ipv4 or routed.offers_of_others.has_ipv4
+        routed.update_ipv4(subnets, needed=needed, wall=self._wall(), now=now)
 
     def _check_advertisements(self, routed: RoutedMesh, now: float) -> Mapping[NodeKey, Advertisements]:
         """Check the members' advertisements again. Returns the usable ones of each member whose set has changed."""
@@ -309,6 +315,7 @@ class RoutingTable(Scheduled):
 
     def _suspend(self, routed: RoutedMesh) -> None:
         """Route nothing into a mesh in which this node's access has ended, so that other bridges take over."""
+        routed.bridgeable_subnets = []
         if routed.position is not None:
             self.path_vector.join(routed.id, routed.position, bridged=False)
             self._receive(routed, routed.received.withdraw_all())
@@ -339,6 +346,13 @@ class RoutingTable(Scheduled):
         for routed in self._meshes.values():
             changed |= routed.update_offers(self._policy, self._health, exit_failure, chain)
         return changed
+
+    def _lost_behind_bridge(self, into: RoutedMesh) -> list[IPv6Network]:
+        """The subnets of other meshes that this node would advertise in one, if their routers were online."""
+        if not into.policy.bridge:
+            return []
+        others = (routed for routed in self._meshes.values() if routed is not into and routed.policy.bridge)
+        return [each for routed in others for each in routed.bridgeable_subnets if not self.path_vector.chosen(each)]
 
     def _lacks_upstream_exit(self) -> bool:
         """Whether this node is an exit node that is configured to use another one, and has no route to any."""
@@ -390,6 +404,7 @@ class RoutingTable(Scheduled):
             held_for=routed.ipv4.seniority,  # The ages of its contested IPv4 addresses, which decide conflicts.
             impaired=routed.lans.impaired,
             lan_addresses=routed.lans.addresses,
+            unserved=routed.unserved,
         )
         return [message]
 

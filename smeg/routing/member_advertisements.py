@@ -20,6 +20,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
+from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.routes.advertised_routes import Advertisement, check_allowed, check_signed
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems.routes import ROUTE_REFUSED
@@ -210,11 +211,18 @@ class MemberAdvertisements:
         return ROUTE_REFUSED.problem(f"{summary}: {self._rejected[first]}{others}")
 
 
+def is_routable_subnet(prefix: IPv6Network, overlays: Iterable[IPv6Network]) -> bool:
+    """Whether this node would accept a route to a subnet, which may be IPv4-mapped."""
+    subnet = unmapped(prefix)
+    is_reserved = any(prefix.overlaps(reserved) for reserved in (*MARTIANS, *overlays))
+    return subnet.prefixlen >= MIN_PREFIX_LENGTH and not is_reserved
+
+
 def _check_prefix(advertisement: Advertisement, overlays: Iterable[IPv6Network]) -> None:
     prefix = advertisement.prefix
     if prefix == DEFAULT_ROUTE or advertisement.leads_to_mesh:
         return
     if prefix.prefixlen < MIN_PREFIX_LENGTH:
         raise RemoteError("not-allowed", f"{prefix} is wider than a /{MIN_PREFIX_LENGTH}")
-    if any(prefix.overlaps(reserved) for reserved in (*MARTIANS, *overlays)):
+    if not is_routable_subnet(prefix, overlays):
         raise RemoteError("not-allowed", f"{prefix} covers addresses that no route may cover")

@@ -96,6 +96,8 @@ class MeshIpv4:
         self._address_inputs: tuple[IPv4Network, Mapping[NodeKey, int]] = self._network, {}
         """The network and the host numbers from which `_addresses` was computed."""
         self._subnet_routers: Mapping[IPv4Network, NodeKey] = {}
+        self.shared_by_others: Collection[IPv4Network] = ()
+        """The subnets and ranges that other members publish, whether or not they are online."""
         self._inherited_routers: Mapping[IPv4Network, bytes] = {}
         """The WireGuard keys of the previous daemon's routers, until the next `update`."""
         self.impaired: Mapping[NodeKey, Container[IPv6Network]] = {}
@@ -189,7 +191,8 @@ class MeshIpv4:
             stopped=stopped,
             impaired=self.impaired,
         )
-        self._subnet_routers = {network: node for network, node in found.items() if self._accepts(network)}
+        self._subnet_routers = {network: node for network, node in found.items() if self.accepts(network)}
+        self.shared_by_others = subnets.routers_by_prefix(self._network, self._own, by_node).keys()
 
     def _take_inherited_routers(self, facts: MeshFacts) -> dict[IPv4Network, NodeKey]:
         routers = {}
@@ -199,7 +202,7 @@ class MeshIpv4:
         self._inherited_routers = {}
         return routers
 
-    def _accepts(self, network: IPv4Network) -> bool:
+    def accepts(self, network: IPv4Network) -> bool:
         """Whether to route a network. Ranges bypass the import filter, as they cannot shadow the host's networks. A
         subnet's own prefix leads to only one of the sites that share it, so it waits until all members are known."""
         is_range = network.subnet_of(self._network)

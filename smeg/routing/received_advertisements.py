@@ -12,7 +12,7 @@ Only nodes that advertise something are checked, so a change among thousands of 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from ipaddress import IPv6Network
 
 from smeg.documents.addresses import node_id
@@ -24,7 +24,7 @@ from smeg.model.membership.annex_table import annexes_with_label, authors
 from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import owner_of_id
 from smeg.model.routes import exit_chains
-from smeg.model.routes.advertised_routes import Advertisements
+from smeg.model.routes.advertised_routes import Advertisement, Advertisements
 from smeg.model.routes.exit_chains import ExitChain
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, matches_exit
@@ -158,6 +158,10 @@ class ReceivedAdvertisements:
 
     def usable(self) -> Mapping[NodeKey, Advertisements]:
         return self._usable_by_node
+
+    def verified(self) -> Iterator[Advertisement]:
+        """All valid advertisements, even those of pruned members and those that the policy declines."""
+        return (each for member in self._verified.values() for each in member.advertisements.values())
 
     def crossed_meshes(self) -> set[str]:
         """The ids of the meshes through which the usable routes pass."""

@@ -149,6 +149,21 @@ def test_a_shared_subnet_is_reached(mesh):
 
 
 @pytest.mark.long
+def test_the_proxy_does_not_connect_directly_to_a_subnet_without_a_router(mesh):
+    lan = "ip link add lab up type veth peer lab1; ip link set lab1 up; ip addr add 172.22.4.1/24 dev lab"
+    mesh.db.host.run(["sh", "-ec", lan])
+    mesh.db.cli("share", "172.22.4.0/24")
+    wait_for_value("it answers", lambda: mesh.user.gets("172.22.4.1"), "db", 60)
+
+    def is_refused():
+        answer = mesh.user.attempt("curl -ism5 --noproxy '' -x http://127.0.0.1:1080 http://172.22.4.1:8000/")
+        return "No mesh has this destination" in answer.stdout
+
+    mesh.db.host.run(["ip", "link", "delete", "lab"])
+    wait_for("the proxy refuses", is_refused, 20)
+
+
+@pytest.mark.long
 def test_another_client_is_reached_until_it_is_evicted(mesh):
     nat = Nat(mesh.world, 2)
     other = Node(nat.host, mesh.world.wireguard(), role="client", publicEndpoint=None)

@@ -269,6 +269,21 @@ def test_routes_and_own_routes_lead_to_living_peers_and_no_prefix_to_two(
         assert owners[prefix] == key, "the route for forwarded packets wins"
 
 
+def test_the_subnet_of_a_pruned_router_does_not_fall_back_to_the_exit_node() -> None:
+    own, router, exit_node, *_ = (key for key in sorted(members()) if members()[key].role is Role.PEER)
+    subnet = PREFIXES[0]
+    routes = (Route(IPv6Network("::/0"), exit_node), Route(subnet, router))
+
+    def peer_of_subnet(*pruned: NodeKey) -> bytes:
+        view = View(MESH.id, own, members(), frozenset(pruned), routes, 51820, 1420, 25, offered=frozenset({subnet}))
+        state = desired_state(view, no_endpoints)
+        assert state is not None
+        return allowed(state)[subnet]
+
+    assert peer_of_subnet() == members()[router].certified.wireguard
+    assert members().with_wireguard(peer_of_subnet(router)) is None
+
+
 def test_a_route_inside_the_mesh_itself_is_ignored() -> None:
     known = members()
     me, low, high = [key for key, member in known.items() if member.role is Role.PEER][:3]

@@ -8,6 +8,7 @@ from smeg.answers.paths.path_reports import pruned_reason
 from smeg.answers.routes.route_reports import RouteReports
 from smeg.answers.routes.service_addresses import ServiceReport
 from smeg.answers.routes.withheld_offers import why_withheld
+from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.wording import MAX_NAMED, first_few
 from smeg.answers.why.subnet_routers import SubnetRouter, subnet_routers_for
 from smeg.host.layout import NOT_INTERNET
@@ -31,6 +32,9 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
     if routers := subnet_routers_for(views, to):
         router = routers[0]
         return f"{router.name} {router.describe_share(to)}, but {_why_unused(routes, router, to)}"
+    for view in views:
+        if reason := _why_offline(view, to):
+            return reason
     if reason := _why_no_exit(routes, to):
         return reason
 
@@ -62,6 +66,18 @@ def _why_unused(routes: RouteReports, router: SubnetRouter, to: Address) -> str:
     if not routes.forecast.policy.of(view.id, view.name).imports.permits(router.prefix_with(to)):
         return "importRoutes of this node declines it"
     return "there is no usable route to it now"
+
+
+def _why_offline(view: MeshView, to: Address) -> str:
+    """Why an offered prefix behind a bridge, or a mapped subnet, has no route. Empty if none contains `to`."""
+    offers = view.routes.offers_with(to) if view.routes is not None else []
+    if not offers:
+        return ""
+    prefix = max(offers, key=lambda each: each.prefixlen)
+    for key in sorted(view.facts.annexes.keys() & view.pruned):
+        if key in view.table and prefix in advertised(view.facts.annexes[key]):
+            return f"{view.display_name(key)} advertises {prefix}, but {pruned_reason(view, key)}"
+    return f"{prefix} is offered in {view.name}, but there is no usable route to it now"
 
 
 def _why_no_exit(routes: RouteReports, to: Address) -> str:

@@ -92,12 +92,16 @@ class Tracer:
             return False
         if any(to in view.facts.network or to in overlay_prefix(view.id) for view in self._views.values()):
             return False
-        if self._steps_to_own_share(to, routed=()):
+        if self._steps_to_own_share(to, routed=()) or self._is_offered(to):
             return False
         if isinstance(to, IPv4Address):
             return all(route.network.prefixlen == 0 for route in self._ipv4_routes(to))
         longest = self._longest_route(to)
         return longest is None or is_part_of_default(longest[1].prefix)
+
+    def _is_offered(self, to: Address) -> bool:
+        """Whether the address is in a shared subnet or a bridged mesh, which never falls back to an exit node."""
+        return any(view.routes is not None and view.routes.offers_with(to) for view in self._views.values())
 
     def _excepted_network(self, to: Address) -> Network | None:
         """The network of `exit use --except` because of which packets to this address leave directly."""
@@ -129,6 +133,8 @@ class Tracer:
 
     def _longest_route(self, to: IPv6Address) -> tuple[MeshView, Route] | None:
         routes = ((view, route) for view in self._views.values() for route in view.chosen_routes if to in route.prefix)
+        if self._is_offered(to):
+            routes = ((view, route) for view, route in routes if not is_part_of_default(route.prefix))
         return max(routes, key=lambda pair: (pair[1].prefix.prefixlen, pair[0].id), default=None)
 
     def _unless_denied(self, trace: Trace, view: MeshView) -> Trace:
@@ -177,12 +183,13 @@ class Tracer:
     def _ipv4_routes(self, to: IPv4Address) -> Iterator[_Ipv4Route]:
         """The installed routes that match an address. The default route matches only addresses on the internet.
         IPv4 prefixes are stored within ::ffff:0:0/96, and `unmapped` converts them back."""
+        may_use_exit = is_on_internet(to) and not self._is_offered(to)
         for view in self._views.values():
             if view.routes is None:
                 continue
             for route in view.routes.all_ipv4():
                 network = unmapped(route.prefix)
-                matches = to in network and (network.prefixlen > 0 or is_on_internet(to))
+                matches = to in network and (network.prefixlen > 0 or may_use_exit)
                 if isinstance(network, IPv4Network) and matches and route.via in view.table:
                     yield _Ipv4Route(view, network, route.via)
 

@@ -14,11 +14,13 @@ from smeg.edges.netstack.plain_http import Exchange, is_valid_request
 from smeg.edges.netstack.proxy_requests import PING, PING_TEST, ProxyRequest, bad_request
 from smeg.edges.netstack.stacks import STACKS
 from smeg.edges.netstack.streams import copy_both_ways, reset_at_close, tcp_pair
+from smeg.edges.system.interfaces import all_addresses, is_container_bridge
 from smeg.edges.system.sockets import parse_address
 from smeg.edges.underlay.http_proxy import HttpProxy, connect_through
 from smeg.host.join_grace import JoinGrace
 from smeg.host.own_pings import SELF_TEST_PREFIX
 from smeg.host.userspace_routes import Destinations
+from smeg.prefixes import Network
 
 _RETRY_SECONDS = 0.25
 
@@ -122,7 +124,16 @@ class Outbound:
         if not addresses:  # After an eviction, a request for a member must not go to another proxy.
             return [] if self._routes.is_in_zone(host) else by_name
         with self._lock:
-            return self._routes.by_address(addresses) or None
+            destinations = self._routes.by_address(addresses)
+            subnets = self._routes.offers_with(addresses)
+        if destinations:
+            return destinations
+        # A subnet without a router is unreachable, except for a host that is in it.
+        return None if all(map(_has_address_in, subnets)) else []
+
+
+def _has_address_in(network: Network) -> bool:
+    return any(each.address in network and not is_container_bridge(each.interface) for each in all_addresses())
 
 
 def _dial_first(destinations: Destinations, port: int, echo_data: bytes | None) -> tuple[socket.socket, Address]:

@@ -24,6 +24,7 @@ from smeg.edges.wireguard.errors import check_ipv6
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import suppress_codes
 from smeg.model.host_setup.kernel_routing import (
+    FLOATING_METRIC,
     MAIN_TABLE,
     METRIC,
     MTU_METRIC,
@@ -108,6 +109,7 @@ class Routes:
 
     def _find_misplaced(self, routes: Sequence[KernelRoute]) -> tuple[list[KernelRoute], int]:
         """The routes into meshes that are in the wrong table, and the number of the right table."""
+        routes = [route for route in routes if route.metric != FLOATING_METRIC]  # The Host actor owns these.
         # Ignore an exit node's `::/0`. It contains every address, but its traffic is usually masqueraded.
         subnets = [route.prefix for route in routes if route.table == UNMARKED_TABLE and route.prefix.prefixlen]
         has_address_in_subnet = subnets and any(each.ip in network for each in outside_ipv6() for network in subnets)
@@ -123,10 +125,10 @@ class Routes:
 
 
 def prefixes_by_table(index: int, routes: Sequence[KernelRoute]) -> dict[Table, tuple[IPv6Network, ...]]:
-    """The sorted prefixes routed through an interface. Ignores MTU routes, and counts `OVERLAY_TABLE` as main."""
+    """The sorted prefixes routed through an interface. Ignores MTU and floating routes. `OVERLAY_TABLE` is main."""
     found: dict[int, set[IPv6Network]] = {}
     for route in routes:
-        if route.index == index and route.metric != MTU_METRIC:
+        if route.index == index and route.metric not in (MTU_METRIC, FLOATING_METRIC):
             table_id = MAIN_TABLE if route.table == OVERLAY_TABLE else route.table
             found.setdefault(table_id, set()).add(_prefix(route))
     return {table: tuple(sorted(found.get(_table_id(table, index), ()))) for table in Table}

@@ -37,6 +37,8 @@ SINK_INTERFACE = "smeg_dead_end"
 """A dummy interface that holds a default route of last resort. Its name lacks the prefix of mesh interfaces."""
 SINK_METRIC = 4_100_000_000
 """The metric of that default route, so that any route to an exit node is preferred."""
+FLOATING_METRIC = SINK_METRIC + 1
+"""The metric of the routes that keep a subnet inside its mesh while it has no router."""
 INTERFACE_RULES = range(21245, 21254)
 """The priorities of the IPv6 rules that lead to the routes of the mesh interfaces."""
 ANY = -1

@@ -3,12 +3,13 @@
 The list is the annex `LABEL`, by which `status` on other nodes explains a missing route. IPv4 subnets are IPv4-mapped,
 and `::/0` is the exit node. An exit node that is listed but still advertised is degraded, and only a last resort.
 An impaired subnet is a last resort, too. It is listed under `last_resort`, because members report any of the
-`networks` as withdrawn.
+`networks` as withdrawn. `unserved` lists the further subnets that members must keep off their default routes: the
+configured mapped subnets of withheld ones, and on a bridge the subnets whose routers in another mesh are offline.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from ipaddress import IPv6Network
 from itertools import islice
 
@@ -29,16 +30,19 @@ MAX_OFFERS = 48
 """Offers in the annex. A withheld exit is never cut off, because `::/0` sorts first."""
 MAX_REASON_CHARACTERS = 200
 _MAX_IMPAIRMENT_REASONS = 4
+_NO_ROUTER = "it has no route there"
 Withheld = Mapping[IPv6Network, str]
 """The reason for each offer, as a clause in which "it" is the member."""
 
 
-def body(withheld: Withheld, impaired: Withheld | None = None) -> bytes:
-    """The body of the annex. The `impaired` subnets get the room that the `withheld` offers leave."""
+def body(withheld: Withheld, impaired: Withheld | None = None, unserved: Collection[IPv6Network] = ()) -> bytes:
+    """The body of the annex. The `impaired` subnets, and then the `unserved` ones, get the room that is left."""
     room = max(0, MAX_OFFERS - len(withheld))
     last_resorts = _by_reason(_with_few_reasons(impaired or {}), room)
     groups = [{"reason": why, "networks": each} for why, each in _by_reason(withheld, MAX_OFFERS).items()]
     groups += [{"reason": why, "networks": [], "last_resort": each} for why, each in last_resorts.items()]
+    for why, each in _by_reason(dict.fromkeys(unserved, _NO_ROUTER), max(0, room - len(impaired or {}))).items():
+        groups.append({"reason": why, "networks": [], "unserved": each})
     return orjson.dumps(groups) if groups else b""
 
 
@@ -60,24 +64,31 @@ class _OffersWithReason(Struct):
     reason: str
     networks: list[str]
     last_resort: list[str] = []
+    unserved: list[str] = []
 
 
 @reads_json(LABEL, list[_OffersWithReason], otherwise=None)
-def _read(groups: list[_OffersWithReason]) -> tuple[Withheld, Withheld]:
+def _read(groups: list[_OffersWithReason]) -> tuple[Withheld, Withheld, Withheld]:
     """The inverse of `body`."""
     withheld = _parse((network, group.reason) for group in groups for network in group.networks)
     impaired = _parse((network, group.reason) for group in groups for network in group.last_resort)
-    return withheld, {prefix: reason for prefix, reason in impaired.items() if prefix != DEFAULT_ROUTE}
+    unserved = _parse((network, group.reason) for group in groups for network in group.unserved)
+    return withheld, {prefix: reason for prefix, reason in impaired.items() if prefix != DEFAULT_ROUTE}, unserved
 
 
 def read_body(body: bytes) -> Withheld:
-    withheld, _impaired = _read(body) or ({}, {})
+    withheld, _impaired, _unserved = _read(body) or ({}, {}, {})
     return withheld
 
 
 def read_impaired(body: bytes) -> Withheld:
-    _withheld, impaired = _read(body) or ({}, {})
+    _withheld, impaired, _unserved = _read(body) or ({}, {}, {})
     return impaired
+
+
+def _read_unserved(body: bytes) -> Withheld:
+    _withheld, _impaired, unserved = _read(body) or ({}, {}, {})
+    return unserved
 
 
 def _parse(entries: Iterable[tuple[str, str]]) -> Withheld:
@@ -101,6 +112,11 @@ def withheld_offers(members: Members, annexes: Annexes) -> dict[NodeKey, Withhel
 def impaired_subnets(members: Members, annexes: Annexes) -> dict[NodeKey, Withheld]:
     """The subnets that each member offers only as a last resort, as far as its certificate allows them."""
     return _allowed(members, annexes, read_impaired)
+
+
+def unserved_subnets(members: Members, annexes: Annexes) -> dict[NodeKey, Withheld]:
+    """The subnets that each member lists as `unserved`, as far as its certificate allows them."""
+    return _allowed(members, annexes, _read_unserved)
 
 
 def _allowed(members: Members, annexes: Annexes, read: Callable[[bytes], Withheld]) -> dict[NodeKey, Withheld]:

@@ -1,0 +1,87 @@
+"""A subnet without a router is unreachable. Its packets take neither the default route nor an exit node."""
+
+import pytest
+
+from tests.daemons.lans import plug
+from tests.helpers.left_out import need
+from tests.helpers.nodes import Node, all_at_once, make_world, wait_for, wait_for_value
+
+pytestmark = pytest.mark.slow
+
+SUBNETS = ("192.168.7.0/24", "2001:db8:7::/64")
+PRINTER = ("192.168.7.20", "2001:db8:7::20")
+
+
+def run(host, *lines):
+    host.run(["sh", "-ec", "\n".join(lines)])
+
+
+class Hotel:
+    """The laptop's default routes lead to a gateway that has the printer's addresses, too, and counts their packets."""
+
+    def __init__(self, world):
+        need("nft", "ping")
+        self.laptop, self.router = (Node(world.host(name), world.wireguard()) for name in ("laptop", "router"))
+        self.gateway = world.host("gateway")
+        for host, number in ((self.gateway, 1), (self.laptop.host, 2)):
+            plug(world, host, f"172.30.0.{number}/24", "hotel")
+            run(host, f"ip address add fd30::{number}/64 dev lan nodad")
+        run(self.laptop.host, "ip route replace default via 172.30.0.1", "ip route replace default via fd30::1")
+        plug(world, self.router.host, f"{PRINTER[0]}/24")
+        run(self.router.host, f"ip address add {PRINTER[1]}/64 dev lan nodad")
+        run(self.gateway, *(f"ip address add {each} dev lo" for each in PRINTER))
+        rules = f"ip daddr {PRINTER[0]} counter name leaks; ip6 daddr {PRINTER[1]} counter name leaks"
+        chain = f"chain arriving {{ type filter hook input priority 0; {rules}; }}"
+        self.gateway.run(["nft", f"table inet count {{ counter leaks {{ }}; {chain}; }}"])
+
+        all_at_once(node.start for node in (self.laptop, self.router))
+        self.laptop.call("new-mesh", name="home")
+        grants = [word for subnet in SUBNETS for word in ("--prefix", subnet)]
+        self.router.call("join-mesh", token=self.laptop.ask_in_process("invite", *grants)["token"])
+        for subnet in SUBNETS:
+            self.router.call("share", network=subnet, site="office", translated=True)
+        self.wait_for_pings("1 received")
+
+    def wait_for_pings(self, text):
+        def all_say_so():
+            results = [self.laptop.host.run(["ping", "-c1", "-W1", each], check=False) for each in PRINTER]
+            return all(text in each.stdout for each in results)
+
+        wait_for(f"ping says {text!r}", all_say_so, 20)
+
+    def leaks(self):
+        words = self.gateway.run(["nft", "list counter inet count leaks"]).stdout.split()
+        return int(words[words.index("packets") + 1])
+
+    def wait_until_routed(self):
+        def interfaces():
+            return [self.laptop.host.run(["ip", "route", "get", each]).stdout.count("smeg-home") for each in PRINTER]
+
+        wait_for_value("the subnets are routed into the mesh", interfaces, [1, 1], 20)
+
+
+@pytest.fixture
+def hotel():
+    with make_world() as world:
+        yield Hotel(world)
+
+
+def test_a_subnet_stays_unreachable_without_its_router_even_after_a_reboot(hotel):
+    laptop = hotel.laptop
+    pings = [laptop.host.start(["ping", "-q", "-i0.01", "-w600", address]) for address in PRINTER]
+    hotel.router.stop()
+    hotel.wait_for_pings("nreachable")
+    for ping in pings:
+        ping.kill9()
+    for address in PRINTER:
+        assert laptop.call("why", destination=address)["problem"].startswith("router shares")
+
+    laptop.stop()
+    laptop.start()
+    hotel.wait_until_routed()
+    assert not any(map(laptop.pings, PRINTER))
+    assert hotel.leaks() == 0
+
+    laptop.cli_in_process("evict", "router", "--yes")
+    hotel.wait_for_pings("1 received")
+    assert hotel.leaks() > 0
