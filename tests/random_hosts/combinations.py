@@ -23,8 +23,8 @@ class Combination:
     office_both_ways: Switch = ""
     container: Switch = ""
     """It has a published port, and its engine has turned forwarding on."""
-    router: Switch = ""
-    """The host's owner has made it the router of its LAN."""
+    hotspot: Switch = ""
+    """The host's owner has made it the router of its LAN, with NAT."""
     private_uplink: Switch = ""
     """The link to the host's gateway also has a private IPv4 network."""
     phone: Literal["", "yes", "device"] = ""
@@ -43,6 +43,8 @@ class Combination:
     """They bypass the host's exit. See `EXCEPTED_NETWORKS`."""
     except_user: Switch = ""
     """The host's `user` bypasses its exit."""
+    offline_router: Switch = ""
+    """The daemon of `depot`, which shares a subnet, is stopped."""
 
     @property
     def phone_has_exit(self) -> bool:

@@ -13,6 +13,7 @@ from tests.random_hosts.combinations import Combination
 from tests.random_hosts.model import RULES
 from tests.random_hosts.network import (
     CONTAINERS,
+    DEPOT,
     EXCEPTED_NETWORKS,
     FIXED,
     LAN,
@@ -35,9 +36,9 @@ class Meshes:
 
     def __init__(self, world: World) -> None:
         backend = world.wireguard()
-        names = ("host", "far", "laptop", "partner")
+        names = ("host", "far", "laptop", "depot", "partner")
         nodes = [Node(world.hosts[name], backend, publicEndpoint=FIXED[name, 4]) for name in names]
-        self.host, self.far, self.laptop, self.partner = self.nodes = nodes
+        self.host, self.far, self.laptop, self._depot, self.partner = self.nodes = nodes
         self._world = world
         self._phone = world.hosts["phone"]
         self.now = Combination()
@@ -47,7 +48,10 @@ class Meshes:
         self.partner.cli_in_process("new-mesh", WORK, "--ipv4", "10.30.0.0/16")
         _join(self.host, self.far, "--exit", *_MAY_SHARE_LAN)
         _join(self.laptop, self.far)
-        wait_until_all_alive(nodes[:3], HOME)
+        _join(self._depot, self.far, *(f"--prefix={network}" for network in DEPOT))
+        wait_until_all_alive(nodes[:4], HOME)
+        _share(self._depot, DEPOT, "depot", "translated", both_ways="")
+        wait_for("the host knows the depot", lambda: len(self.host.call("shares")["shares"]) == len(DEPOT), 10)
         self.far.cli_in_process("exit", "offer")
         _share(self.far, OFFICE, "office", self.now.office, self.now.office_both_ways)
 
@@ -65,6 +69,8 @@ class Meshes:
         if old.vpn:
             stop_vpn(self._world)
         change_host(self.host.host, old, new)
+        if differs("offline_router"):
+            self._set_depot_offline(bool(new.offline_router))
         if old.rules and rules_change:
             self.far.cli_in_process("rules", "remove")
         if old.phone and phone_changes:
@@ -98,6 +104,14 @@ class Meshes:
             set_narrow_link(self._world, bool(new.narrow_link))
         self._aim_laptop_at_host()
         self._converge()
+
+    def _set_depot_offline(self, is_offline: bool) -> None:
+        if is_offline:
+            self._depot.stop()
+            self.nodes.remove(self._depot)
+        else:
+            self._depot.start()
+            self.nodes.append(self._depot)
 
     def _change_second_mesh(self, old: Combination, new: Combination) -> None:
         self.host.reconfigure(advertiseRoutes=new.second_mesh == "bridge")

@@ -3,6 +3,7 @@
     container ─┐                      ┌─ far ── printer    `far` is an exit, and shares the printer's office
     desktop ── host ─┬─── internet ───┼─ laptop            a member, like `host` and `far`
           neighbour ─┘   (resolver)   ├─ partner           a member of the second mesh
+                                      ├─ depot             a member that shares the network of `depot.lan`
                                       └─ phone, web        the host's phone; a stranger
 
 The container has private addresses. The desktop in the host's LAN has a private IPv4 and a public IPv6 address.
@@ -42,9 +43,11 @@ RULES = {
 def expected(c: Combination, p: Probe) -> str:
     if (p.port == PUBLISHED and not c.container) or (p.port == CLOSED and c.firewall == "inet"):
         return NOTHING
+    if p.machine == "depot" and c.offline_router:
+        return NOTHING
     if p.client == "user":
         return expected(without_exit(c) if c.except_user else c, p._replace(client="host"))
-    in_mesh = p.which in ("mesh", "former", "work", "range", "work_range") or p.machine == "printer"
+    in_mesh = p.which in ("mesh", "former", "work", "range", "work_range") or p.machine in ("printer", "depot")
     if p.client in ("host", "container", "desktop"):
         return from_host_to_mesh(c, p) if in_mesh else from_host_to_elsewhere(c, p)
     if p.client not in ("neighbour", "web") and (in_mesh or (c.share and p.target in ("desktop", "host.lan"))):
@@ -55,13 +58,11 @@ def expected(c: Combination, p: Probe) -> str:
 
 
 def from_host_to_mesh(c: Combination, p: Probe) -> str:
-    """Machines behind the host act in its name. But those in a shared network act in their own, or not at all."""
-    if p.client == "desktop" and c.share:
+    """Containers act in the host's name. Machines in its LAN act in their own, and only if it is shared both ways."""
+    if p.client == "desktop":
         in_range = "desktop.work_range" if p.machine == "partner" else "desktop.range"
         is_translated = c.share == "translated" and p.family == 4 and p.machine != "host"
         return in_tunnel(c, p, "lan", in_range if is_translated else "desktop") if c.both_ways else NOTHING
-    if p.client == "desktop" and (p.machine == "host" or not routes_lan(c)):
-        return NOTHING
     if p.machine in ("host", "phone", "desktop"):  # The rules do not stand between the host and its own.
         return sees(p.server, {"host": "container", "phone": "host.mesh", "desktop": "host.lan"}[p.machine])
     return in_tunnel(c, p, "host", "host.work" if p.machine == "partner" else "host.mesh")
@@ -173,12 +174,12 @@ def sees(server: str, source: str) -> str:
 
 
 def forwards(c: Combination) -> bool:
-    return bool(c.router or c.container)
+    return bool(c.hotspot or c.container)
 
 
 def routes_lan(c: Combination) -> bool:
     """A container engine makes the host a router, too, unless a firewall prevents that."""
-    return bool(c.router or (c.container and not c.firewall))
+    return bool(c.hotspot or (c.container and not c.firewall))
 
 
 def allows(c: Combination, source: str, destination: str) -> bool:

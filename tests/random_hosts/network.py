@@ -2,6 +2,7 @@
 
 The machine `resolver` is the router in its middle. It also routes the public IPv6 network of the host's LAN, and both
 networks of the office. So the printer reaches the host without a tunnel, from an address that a member shares.
+It routes the depot's networks, too, so a packet for them that misses the mesh gets an answer.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ Addresses = dict[tuple[str, int], str]
 
 LAN = ("192.168.1.0/24", "2001:db8:a::/64")
 OFFICE = ("192.168.2.0/24", "2001:db8:b::/64")
+DEPOT = ("192.168.3.0/24", "2001:db8:c::/64")
 CONTAINERS = ("172.17.0.0/16", "fd00:17::/64")
 PRIVATE_UPLINK = "192.168.0.0/24"
 RESOLVER = "192.0.2.53"
@@ -33,7 +35,7 @@ EXCEPTED_NETWORKS = {
     "wide": ("10.0.0.0/8", "128.0.0.0/1", "198.18.6.0/24", "2000::/3", "fc00::/7"),
 }
 """The narrow ones hold `web`. The wide ones overlap, and hold all machines, the meshes and the shared networks."""
-_PUBLIC = ("host", "far", "laptop", "partner", "phone", "web")
+_PUBLIC = ("host", "far", "laptop", "partner", "phone", "web", "depot")
 """Each of these machines has a link of its own to the router."""
 _NAMED = {
     **{name: (f"198.18.{n}.2/24", f"2001:db8:{n}::2/64") for n, name in enumerate(_PUBLIC, 1)},
@@ -45,6 +47,7 @@ _NAMED = {
     "desktop": ("192.168.1.20/24", "2001:db8:a::20/64"),
     "far.office": ("192.168.2.1/24", "2001:db8:b::1/64"),
     "printer": ("192.168.2.20/24", "2001:db8:b::20/64"),
+    "depot.lan": ("192.168.3.1/24", "2001:db8:c::1/64"),
     "host.bridge": ("172.17.0.1/16", "fd00:17::1/64"),
     "container": ("172.17.0.2/16", "fd00:17::2/64"),
 }
@@ -102,12 +105,13 @@ def set_narrow_link(world: World, is_narrow: bool) -> None:
 
 
 def build(world: World) -> None:
-    for switch in (*_PUBLIC, "lan", "office", "docker"):
+    for switch in (*_PUBLIC, "lan", "office", "store", "docker"):
         bridge = ["type", "bridge", "stp_state", "0", "forward_delay", "0", "mcast_snooping", "0"]
         world.run(["ip", "link", "add", f"to-{switch}", "up", *bridge]).check_returncode()
     scripts = {name: _behind(name, name, f"resolver.{name}") for name in _PUBLIC}
     scripts["host"] += [_plugging("host", "lan0", "lan", "host.lan"), _plugging("host", "veth0", "docker")]
     scripts["far"] += [_plugging("far", "lan0", "office", "far.office"), _FORWARD]
+    scripts["depot"] += [_plugging("depot", "lan0", "store", "depot.lan")]
     scripts["desktop"] = _behind("desktop", "lan", "host.lan")
     scripts["container"] = _behind("container", "docker", "host.bridge")
     scripts["printer"] = _behind("printer", "office", "far.office")
@@ -121,6 +125,7 @@ def build(world: World) -> None:
         f"ip address add {RESOLVER} dev lo",
         _routing(LAN[1:], "host"),
         _routing(OFFICE, "far"),
+        _routing(DEPOT, "depot"),
         _FORWARD,
     ]
     all_at_once([partial(shell, world.host(name), _FRESH, *lines) for name, lines in scripts.items()])

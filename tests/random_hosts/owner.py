@@ -39,7 +39,7 @@ def _iptables(c: Combination, family: int) -> str:
     """Address translation for the LAN and the container. With the firewall `iptables`, also Docker's filter."""
     container = FIXED["container", family]
     nat = [f"-A POSTROUTING -s {LAN[0]} -o {each} -j MASQUERADE" for each in ("eth0", "vpn0") if family == 4]
-    passing = ["-m conntrack --ctstate RELATED,ESTABLISHED", *(["-i lan0"] if c.router else [])]
+    passing = ["-m conntrack --ctstate RELATED,ESTABLISHED", *(["-i lan0"] if c.hotspot else [])]
     if c.container:
         nat.append(f"-A POSTROUTING -s {CONTAINERS[family == 6]} ! -o docker0 -j MASQUERADE")
         passing.append("-i docker0")
@@ -68,7 +68,7 @@ def _inet(c: Combination) -> str:
         chain forward {{
             type filter hook forward priority filter; policy drop
             ct state established,related accept
-            {'iifname "lan0" accept' if c.router else ""}
+            {'iifname "lan0" accept' if c.hotspot else ""}
             {'iifname "docker0" accept; oifname "docker0" ct status dnat accept' if c.container else ""}
         }}
     }}\n"""

@@ -36,7 +36,7 @@ class Probe(NamedTuple):
 
 
 _FROM_INSIDE = """web web:53 neighbour neighbour:53 neighbour.private neighbour.private:53
-    laptop.mesh far.mesh partner.work printer printer.range printer:53"""
+    laptop.mesh far.mesh partner.work printer printer.range printer:53 depot.lan depot.lan:53"""
 _TARGETS = {
     "host": f"{_FROM_INSIDE} container desktop desktop:53 desktop.range phone.mesh",
     "user": f"{_FROM_INSIDE} container desktop desktop:53 desktop.range phone.mesh",
@@ -44,14 +44,14 @@ _TARGETS = {
     "desktop": f"{_FROM_INSIDE} host.mesh host.lan host.lan:8080",
     "laptop": """web web:53 neighbour neighbour.private container phone.mesh partner.work host.work
         host.mesh host.mesh:81 host.mesh:8080 host.former host.lan host.lan:8080 host.range host.range:8080
-        desktop desktop.range desktop:53 printer printer:53""",
+        desktop desktop.range desktop:53 printer printer:53 depot.lan""",
     "printer": "host host:8080 host.mesh host.mesh:8080 laptop.mesh desktop desktop.range",
     "phone": "host.mesh host.mesh:8080 laptop.mesh far.mesh desktop.range printer.range",
     "partner": "host.work host.work:8080 host.mesh host.mesh:8080 host.former laptop.mesh desktop desktop.work_range",
     "neighbour": "host host:8080 host.private host.mesh host.former host.work laptop.mesh desktop desktop.range",
     "web": "host host:81 host:8080 desktop",
 }
-_PHONE_WITH_EXIT = {"phone": f"{_TARGETS['phone']} web web:53 neighbour.private container desktop printer"}
+_PHONE_WITH_EXIT = {"phone": f"{_TARGETS['phone']} web web:53 neighbour.private container desktop printer depot.lan"}
 
 
 def probes(absent: Container[str], addresses: Container[tuple[str, int]], phone_has_exit: bool) -> Iterator[Probe]:
