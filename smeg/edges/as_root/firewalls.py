@@ -13,6 +13,7 @@ from ipaddress import ip_network
 
 from smeg.config.configuration import Config
 from smeg.edges.firewalls.firewall_chains import has_legacy_table
+from smeg.edges.firewalls.firewall_cmd import FirewalldError
 from smeg.edges.firewalls.firewalld import Policy
 from smeg.edges.system.commands import run
 from smeg.edges.system.root_requests import ChangeIptables, EnsurePolicy, HasLegacyIptables, PolicyOpening
@@ -35,9 +36,13 @@ def handle_request(request: HasLegacyIptables | ChangeIptables | EnsurePolicy, c
             openings = [_decode_opening(each) for each in request.openings]
             may_change = request.manage and config.packet_filter == "manage"
             with _policy_lock:
-                # Unknown rules are removed only if the daemon `is_alone`, that is, the only one on this host.
-                error = _policy.ensure(openings, may_change, request.is_alone)
-                return error, [_policy.commands_for_user(opening) for opening in openings]
+                failure = None
+                try:
+                    # Unknown rules are removed only if the daemon `is_alone`, that is, the only one on this host.
+                    _policy.ensure(openings, may_change, request.is_alone)
+                except FirewalldError as error:
+                    failure = str(error)
+                return failure, [_policy.commands_for_user(opening) for opening in openings]
 
 
 def _decode_opening(received: PolicyOpening) -> Opening:

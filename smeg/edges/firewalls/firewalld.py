@@ -8,12 +8,21 @@ the meshes. An `Opening` describes the traffic to accept for one mesh interface 
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Iterable
-from concurrent.futures import ThreadPoolExecutor
-from functools import partial
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from itertools import product
 
+from smeg.edges.firewalls.firewall_cmd import (
+    COMMAND_TIMEOUT,
+    PERMANENT,
+    RUNTIME,
+    FirewalldError,
+    PolicyInfo,
+    firewall_cmd,
+    has_unsaved_changes,
+    read_policy,
+    zones_of_interfaces,
+)
 from smeg.edges.system import root_helper
 from smeg.edges.system.commands import run
 from smeg.edges.system.root_requests import EnsurePolicy, PolicyOpening
@@ -21,15 +30,8 @@ from smeg.model.host_setup.firewall_openings import Opening
 from smeg.prefixes import Network, collapse_networks
 
 POLICY = "smegmesh"
-_CREATE_POLICY_ARGUMENTS = (
-    ["--permanent", f"--new-policy={POLICY}"],
-    ["--permanent", f"--policy={POLICY}", "--add-ingress-zone=ANY"],
-    ["--permanent", f"--policy={POLICY}", "--add-egress-zone=ANY"],
-)
 RELOAD = "--reload"
-_COMMAND_TIMEOUT = 20.0
-"""The timeout of one `firewall-cmd`, in seconds. firewalld does not respond while it reloads."""
-_POLICY_SECONDS = 6 * _COMMAND_TIMEOUT
+_POLICY_SECONDS = 6 * COMMAND_TIMEOUT
 """The time that the root helper has for all commands of one `Policy.ensure`."""
 _MAX_RULES = 256
 """firewalld becomes slow with many rules. Further ones are left to the user."""
@@ -41,79 +43,111 @@ class Policy:
     def __init__(self) -> None:
         self._owned: set[str] = set()
         """The rules that this process is responsible for. Obsolete ones stay until they are no longer listed."""
-        self._missing: dict[Opening, list[str]] = {}
+        self._in_force: frozenset[str] = frozenset()
+        """The rules that are known to apply."""
+        self._needed: dict[Opening, list[str]] = {}
         self._without_zone: set[str] = set()
+        self._zones_to_restore: dict[str, str] = {}
+        """By interface, the zone that it had before a reload."""
 
-    def ensure(self, openings: Collection[Opening], manage: bool, is_alone: bool) -> str:
-        """Accept exactly the traffic in `openings`, or only find the missing rules if not `manage`. Returns an error
-        message, which is empty on success.
+    def ensure(self, openings: Collection[Opening], manage: bool, is_alone: bool) -> None:
+        """Accept exactly the traffic in `openings`, or only find the missing rules if not `manage`. Raises the first
+        `FirewalldError`, after all independent steps. The next call takes the steps that are still missing.
 
         Rich rules have no comments, so leftovers are removed only if no other daemon runs on this host (`is_alone`)."""
-        needed = {opening: rules_for(opening, openings) for opening in openings}
+        self._needed = {opening: rules_for(opening, openings) for opening in openings}
         wanted: list[str] = []
         if manage:
-            wanted = list(dict.fromkeys(rule for rules in needed.values() for rule in rules))
-        present, error = self._set_rules(set(wanted[:_MAX_RULES]), remove_unknown=manage and is_alone)
+            wanted = list(dict.fromkeys(rule for rules in self._needed.values() for rule in rules))
+        interfaces = {opening.interface for opening, rules in self._needed.items() if rules}
 
-        self._missing = {}
-        for opening, rules in needed.items():
-            self._missing[opening] = [rule for rule in rules if rule not in present]
+        errors: list[FirewalldError] = []
+        with _collecting(errors):
+            self._set_rules(set(wanted[:_MAX_RULES]), remove_unknown=manage and is_alone)
+        with _collecting(errors):
+            self._restore_zones()
 
-        interfaces = {opening.interface for opening, rules in needed.items() if rules}
-        zone_error = self._ensure_zones(interfaces, manage)
-        return error or zone_error
-
-    def _ensure_zones(self, interfaces: Collection[str], manage: bool) -> str:
-        """firewalld 2 applies policies only between interfaces that were added to a zone. Returns the first error."""
-        zoneless = [interface for interface in sorted(interfaces) if not _is_in_zone(interface)]
-        errors: dict[str, str] = {}
+        # firewalld 2 applies policies only between interfaces that were added to a zone.
+        zoneless = {interface for interface in interfaces if not _is_in_zone(interface)}
         if manage:
-            for interface in zoneless:
-                if error := _add_to_zone(interface):
-                    errors[interface] = error
-            zoneless = list(errors)
-        self._without_zone = set(zoneless) if zoneless and _requires_explicit_zones() else set()
-        return next(iter(errors.values()), "")
+            for interface in sorted(zoneless):
+                with _collecting(errors):
+                    firewall_cmd(f"--add-interface={interface}")  # The rules of the default zone apply to it anyway.
+                    zoneless.remove(interface)
+        self._without_zone = zoneless if zoneless and _requires_explicit_zones() else set()
+        if errors:
+            raise errors[0]
 
     def commands_for_user(self, opening: Opening) -> list[str]:
         """The commands that add permanently what the last `ensure` has left missing for an opening."""
-        missing = self._missing.get(opening)
+        missing = [rule for rule in self._needed.get(opening, ()) if rule not in self._in_force]
         interface = opening.interface
         found = _commands_for_rules(missing) if missing else []
         if interface in self._without_zone:
             found.append(f"firewall-cmd --permanent --zone={zone_of(interface)} --add-interface={interface}")
         return [*found, f"firewall-cmd {RELOAD}"] if found else []
 
-    def _set_rules(self, wanted: set[str], remove_unknown: bool) -> tuple[set[str], str]:
-        """Returns the rules that the policy has afterwards, and an error message."""
-        listing = [f"--policy={POLICY}", "--list-rich-rules"]
-        listed = run(["firewall-cmd", *listing], timeout=_COMMAND_TIMEOUT)
-        if not listed.worked:
-            is_policy_missing = "INVALID_POLICY" in listed.error
-            if not wanted:
-                is_gone = is_policy_missing or "not running" in listed.error
-                may_have_leftovers = bool(self._owned) and not is_gone
-                return set(), listed.error if may_have_leftovers else ""
-            error = _create_policy() if is_policy_missing else listed.error
-            if error:
-                return set(), error
+    def _set_rules(self, wanted: set[str], remove_unknown: bool) -> None:
+        self._in_force = frozenset()
+        policy = self._read(is_needed=bool(wanted), may_have_leftovers=bool(self._owned) or remove_unknown)
+        if wanted and (policy is None or policy.without_zone):
+            policy = self._complete(policy)
+        if policy is None:
+            return
 
-        present = _parse_rules(listed.output)
-        obsolete = (present & self._owned) - wanted
-        unknown = present - self._owned - wanted
-        if remove_unknown and unknown:
-            permanent = run(["firewall-cmd", "--permanent", *listing], timeout=_COMMAND_TIMEOUT)
-            if permanent.worked:
-                obsolete |= unknown - _parse_rules(permanent.output)
-
+        present = policy.rich_rules
+        if not policy.without_zone:
+            self._in_force = present
         to_add = wanted - present
-        to_keep = self._owned & wanted
-        self._owned = to_add | to_keep | obsolete
+        obsolete = (self._owned & present) - wanted
+        unknown = present - self._owned - wanted
+        self._owned = to_add | (self._owned & wanted) | obsolete
         # One command cannot both add and remove rules. Adding comes first, so that no packet is dropped in between.
-        if error := _change_rules("--add-rich-rule", to_add):
-            return present, error
-        error = _change_rules("--remove-rich-rule", obsolete)
-        return present | wanted, error
+        _change_rules("--add-rich-rule", to_add)
+        self._in_force |= wanted
+        _change_rules("--remove-rich-rule", obsolete)
+
+        if remove_unknown and unknown:
+            saved = read_policy(POLICY, PERMANENT) or PolicyInfo()
+            _change_rules("--remove-rich-rule", unknown - saved.rich_rules)
+
+    def _read(self, is_needed: bool, may_have_leftovers: bool) -> PolicyInfo | None:
+        """The runtime policy. A failure to read it matters only if there may be rules to add or to remove."""
+        try:
+            return read_policy(POLICY, RUNTIME)
+        except FirewalldError as error:
+            has_lost_rules = "not running" in str(error)
+            if is_needed or (may_have_leftovers and not has_lost_rules):
+                raise
+            return None
+
+    def _complete(self, running: PolicyInfo | None) -> PolicyInfo:
+        """Take the steps that the policy still lacks, first in the permanent configuration. Returns the result."""
+        for arguments in _missing_steps(read_policy(POLICY, PERMANENT), PERMANENT):
+            firewall_cmd(*arguments)
+        if running is None:
+            self._reload()
+            return PolicyInfo(without_zone=())
+        for arguments in _missing_steps(running, RUNTIME):
+            firewall_cmd(*arguments)
+        return PolicyInfo(running.rich_rules, without_zone=())
+
+    def _reload(self) -> None:
+        if has_unsaved_changes():
+            raise FirewalldError("firewalld has to be reloaded, which would undo changes that were not made permanent")
+        # A command that times out may still take effect, so this is recorded first.
+        self._zones_to_restore = zones_of_interfaces() | self._zones_to_restore
+        firewall_cmd(RELOAD)
+
+    def _restore_zones(self) -> None:
+        """A reload forgets the zones of interfaces, unless they are permanent or NetworkManager knows them."""
+        if not self._zones_to_restore:
+            return
+        forgotten = self._zones_to_restore.items() - zones_of_interfaces().items()
+        self._zones_to_restore = dict(forgotten)
+        for interface, zone in sorted(forgotten):
+            firewall_cmd(f"--zone={zone}", f"--change-interface={interface}")
+            del self._zones_to_restore[interface]
 
 
 class PolicyInHelper:
@@ -122,12 +156,13 @@ class PolicyInHelper:
     def __init__(self) -> None:
         self._commands: dict[Opening, list[str]] = {}
 
-    def ensure(self, openings: Collection[Opening], manage: bool, is_alone: bool) -> str:
-        """Raises `LocalError` (`helper-failed`)."""
+    def ensure(self, openings: Collection[Opening], manage: bool, is_alone: bool) -> None:
+        """Raises `FirewalldError` and `LocalError` (`helper-failed`)."""
         request = EnsurePolicy([_for_helper(opening) for opening in openings], manage, is_alone)
-        error, commands = root_helper.ask(request, tuple[str, list[list[str]]], _POLICY_SECONDS)
+        error, commands = root_helper.ask(request, tuple[str | None, list[list[str]]], _POLICY_SECONDS)
         self._commands = dict(zip(openings, commands, strict=True))
-        return error
+        if error:
+            raise FirewalldError(error)
 
     def commands_for_user(self, opening: Opening) -> list[str]:
         return self._commands.get(opening, [])
@@ -165,102 +200,48 @@ def _collapsed(networks: Collection[Network]) -> list[Network]:
     return collapse_networks([each for each in networks if each.prefixlen > 0])
 
 
-def _change_rules(option: str, rules: Collection[str]) -> str:
-    if not rules:
-        return ""
-    changes = [f"{option}={rule}" for rule in sorted(rules)]
-    return run(["firewall-cmd", f"--policy={POLICY}", *changes], timeout=_COMMAND_TIMEOUT).error
+def _change_rules(option: str, rules: Collection[str]) -> None:
+    if rules:
+        firewall_cmd(f"--policy={POLICY}", *(f"{option}={rule}" for rule in sorted(rules)))
 
 
 def _is_in_zone(interface: str) -> bool:
-    return run(["firewall-cmd", f"--get-zone-of-interface={interface}"], timeout=_COMMAND_TIMEOUT).worked
+    return run(["firewall-cmd", f"--get-zone-of-interface={interface}"], timeout=COMMAND_TIMEOUT).worked
 
 
 def _requires_explicit_zones() -> bool:
-    version = run(["firewall-cmd", "--version"], timeout=_COMMAND_TIMEOUT).output
+    version = run(["firewall-cmd", "--version"], timeout=COMMAND_TIMEOUT).output
     return not version.startswith(("0.", "1."))
 
 
-def _add_to_zone(interface: str) -> str:
-    """Add an interface to the default zone, whose rules apply to it anyway. Returns an error message, or nothing."""
-    return run(["firewall-cmd", f"--add-interface={interface}"], timeout=_COMMAND_TIMEOUT).error
+def _missing_steps(policy: PolicyInfo | None, scope: Sequence[str]) -> list[list[str]]:
+    """The arguments of the commands that create a policy, or complete it. Zones that the user has chosen stay."""
+    steps = [[*scope, f"--new-policy={POLICY}"]] if policy is None else []
+    for direction in (policy or PolicyInfo()).without_zone:
+        steps.append([*scope, f"--policy={POLICY}", f"--add-{direction}-zone=ANY"])
+    return steps
 
 
 def _commands_for_rules(rules: Iterable[str]) -> list[str]:
-    exists = run(["firewall-cmd", "--permanent", f"--info-policy={POLICY}"]).worked
-    create = [] if exists else [f"firewall-cmd {' '.join(arguments)}" for arguments in _CREATE_POLICY_ARGUMENTS]
+    saved = None
+    with suppress(FirewalldError):  # The user then gets all steps.
+        saved = read_policy(POLICY, PERMANENT)
+    create = [f"firewall-cmd {' '.join(arguments)}" for arguments in _missing_steps(saved, PERMANENT)]
     added = " ".join(f"--add-rich-rule='{rule}'" for rule in rules)
     return [*create, f"firewall-cmd --permanent --policy={POLICY} {added}"]
+
+
+@contextmanager
+def _collecting(errors: list[FirewalldError]) -> Iterator[None]:
+    try:
+        yield
+    except FirewalldError as error:
+        errors.append(error)
 
 
 def zone_of(interface: str) -> str:
     assigned = run(["firewall-cmd", f"--get-zone-of-interface={interface}"]).output.strip()
     return assigned or run(["firewall-cmd", "--get-default-zone"]).output.strip()
-
-
-def _parse_rules(listed: str) -> set[str]:
-    """The rules that firewalld lists. An empty line stands for none, and firewalld 2 refuses to remove it as a rule."""
-    return {line.strip() for line in listed.splitlines() if line.strip()}
-
-
-def _create_policy() -> str:
-    """Create the permanent policy, and reload firewalld if that is safe. Returns an error message, or nothing."""
-    if not run(["firewall-cmd", "--permanent", f"--info-policy={POLICY}"]).worked:
-        for arguments in _CREATE_POLICY_ARGUMENTS:
-            if error := run(["firewall-cmd", *arguments]).error:
-                return error
-
-    if _has_unsaved_changes():
-        return "firewalld has to be reloaded, which would undo changes that were not made permanent"
-    zones = _zones_of_interfaces()
-    if error := run(["firewall-cmd", RELOAD], timeout=_COMMAND_TIMEOUT).error:
-        return error
-
-    # A reload forgets the zones of interfaces, unless they are permanent or NetworkManager knows them.
-    forgotten = zones.items() - _zones_of_interfaces().items()
-    for interface, zone in sorted(forgotten):
-        if error := run(["firewall-cmd", f"--zone={zone}", f"--change-interface={interface}"]).error:
-            return error
-    return ""
-
-
-def _zones_of_interfaces() -> dict[str, str]:
-    listed = run(["firewall-cmd", "--get-active-zones"]).output
-    sections = re.findall(r"^(\S+).*\n\s+interfaces: (.*)", listed, re.MULTILINE)
-    return {interface: zone for zone, interfaces in sections for interface in interfaces.split()}
-
-
-def _has_unsaved_changes() -> bool:
-    """Whether a reload would change any zone or policy that is in use. True if that is unknown."""
-    options = ("--list-all-zones", "--list-all-policies")
-    commands = [["firewall-cmd", *scope, option] for option in options for scope in ([], ["--permanent"])]
-    # Each listing takes about a second.
-    with ThreadPoolExecutor(len(commands)) as pool:
-        listings = list(pool.map(partial(run, timeout=_COMMAND_TIMEOUT), commands))
-    if not all(listing.worked for listing in listings):
-        return True
-
-    zones, saved_zones, policies, saved_policies = (_parse_settings(listing.output) for listing in listings)
-    for running, permanent in ((zones, saved_zones), (policies, saved_policies)):
-        if any(permanent.get(name) != settings for name, settings in running.items()):
-            return True
-    return False
-
-
-def _parse_settings(listed: str) -> dict[str, list[list[str]]]:
-    """The sorted settings of each zone or policy. Interfaces are omitted, because `_create_policy` restores them."""
-    found = {}
-    for section in re.split(r"\n(?=\S)", listed.strip()):
-        heading, *lines = section.split("\n")
-        settings: list[list[str]] = []
-        for words in map(str.split, lines):
-            if not words or words[0] == "interfaces:":
-                continue
-            # The order of words matters in a rich rule, but not in a list such as `services: ssh dns`.
-            settings.append(words if words[0] == "rule" else sorted(words))
-        name, _, _ = heading.partition(" ")
-        found[name] = sorted(settings)
-    return found
 
 
 def _rich_rule(source: Network, to: Network | None) -> str:

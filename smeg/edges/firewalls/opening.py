@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from smeg.edges.firewalls import firewall_rules, firewalld
 from smeg.edges.firewalls.firewall_chains import FilterChain, Fingerprint, fingerprint, read_filters
+from smeg.edges.firewalls.firewall_cmd import FirewalldError
 from smeg.edges.firewalls.firewall_rules import AcceptRule, RuleChange
 from smeg.edges.system import root_helper
 from smeg.edges.system.commands import TIMEOUT, run
@@ -168,8 +169,10 @@ class Firewalls:
             has_policy = any(f"policy_{firewalld.POLICY}" in text for text in chain.reachable_rules)
             if not has_policy and not _needs_rules(for_meshes):
                 continue
-            if error := self._policy.ensure(for_meshes, request.manage, is_alone=not request.foreign_interfaces):
-                self._errors[chain.program, chain.name] = error
+            try:
+                self._policy.ensure(for_meshes, request.manage, is_alone=not request.foreign_interfaces)
+            except FirewalldError as error:
+                self._errors[chain.program, chain.name] = str(error)
 
     def _run_change(self, chain: FilterChain, change: RuleChange) -> None:
         error = _change_directly(change) if change.program == "nft" else _change_iptables(change)

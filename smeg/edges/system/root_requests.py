@@ -124,7 +124,7 @@ class PolicyOpening(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class EnsurePolicy(Request, frozen=True):
-    """Make firewalld allow exactly `openings`. Returns an error message, and the commands that each one still needs."""
+    """Make firewalld allow exactly `openings`. Returns an error or None, and the commands that each one still needs."""
 
     openings: list[PolicyOpening]
     manage: bool

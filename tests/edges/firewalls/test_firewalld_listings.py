@@ -2,7 +2,7 @@
 
 import pytest
 
-from smeg.edges.firewalls.firewalld import _parse_settings
+from smeg.edges.firewalls.firewall_cmd import _parse_settings
 
 
 @pytest.mark.parametrize(
