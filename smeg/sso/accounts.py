@@ -4,6 +4,7 @@
 |---|---|---|
 | The provider confirms her, and the policy allows her. | extended | updated |
 | The provider or the policy refuses her. | shortened | only removed |
+| She is doubted: rejected with most others, and not after an outage. | end within a day | only removed |
 | Any other | unchanged | only removed |
 """
 
@@ -177,7 +178,7 @@ class Accounts:
             return self._update(person, replace(person, tags=tags))
 
         if _is_refused(person, policy) and not person.is_shortened:
-            self.leases.shorten(person, policy)
+            self.leases.shorten(person, policy, policy.grace)
             by = "policy" if person.has_session else "provider"
             _log.info("shortened the leases of %s, whom the %s has refused", person.name, by)
             person = self.people.save(replace(person, is_shortened=True))
@@ -188,10 +189,18 @@ class Accounts:
             person = self.people.save(replace(person, tags=remaining_tags))
 
         if person.is_frozen and not person.is_asked:
-            self.leases.ask_to_sign_in(person)
+            self._freeze(person, policy)
             _log.warning("froze the leases of %s, whom the provider has rejected with most others", person.name)
             person = self.people.save(replace(person, is_asked=True))
         return person
+
+    def _freeze(self, person: Person, policy: Policy) -> None:
+        if not person.is_doubted or person.rejected_since is None:
+            self.leases.ask_to_sign_in(person)
+            return
+        # A doubt must not cost more than a refusal. The time counts from the verdict, so that no retry moves the end.
+        ends = person.rejected_since + max(DAY, policy.grace)
+        self.leases.shorten(person, policy, max(1, int(ends - self._wall())))
 
     def _update(self, old: Person, new: Person) -> Person:
         return new if new == old else self.people.save(new)
@@ -257,15 +266,17 @@ def _after(verdict: Verdict, person: Person, now: float) -> Person:
     rejected_since = person.rejected_since or now
     match verdict:
         case Verdict.CONFIRMED:
-            person = replace(person, thawed=now) if person.is_frozen else person
+            person = replace(person, thawed=now, is_doubted=False) if person.is_frozen else person
             return replace(person, has_session=True, strikes=0, is_frozen=False, is_asked=False, rejected_since=None)
         case Verdict.REFUSED:
-            return replace(person, has_session=False, is_frozen=False, rejected_since=rejected_since)
+            return replace(person, has_session=False, is_frozen=False, is_doubted=False, rejected_since=rejected_since)
         case Verdict.STRIKE if person.has_session:
             strikes = person.strikes + 1
             return replace(person, has_session=strikes < STRIKES, strikes=strikes)
         case Verdict.FROZEN:
             return replace(person, is_frozen=True, rejected_since=rejected_since)
+        case Verdict.DOUBTED:
+            return replace(person, is_frozen=True, is_doubted=True, rejected_since=rejected_since)
     return person
 
 

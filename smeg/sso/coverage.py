@@ -26,7 +26,8 @@ _REMEDIES = {
     FAILED: "their leases stay as they are; if the provider works, ask them to sign in again; if one has left, run "
     "`smeg-cli evict-owner ID`",
     _FROZEN: "the provider rejected most people at once; check it and its user directory; if they work, ask these "
-    "people to sign in before their leases end, and run `smeg-cli evict-owner ID` for those who have left",
+    "people to sign in before their leases end, which is within a day unless this service has had a start or an "
+    "outage; `smeg-cli evict-owner ID` ends the access of those who have left at once",
     _NO_TOKEN: "allow offline access for this client at the provider, and ask them to sign in again",
     _UNKNOWN: "start the service at which they signed in, or ask them to sign in here",
     _HELD: "correct the policy",

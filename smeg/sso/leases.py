@@ -201,12 +201,12 @@ class Leases:
     def ask_to_sign_in(self, person: Person) -> None:
         _try_all(partial(self._change_tags, each, [owners.NEEDS_SIGN_IN]) for each in self.machines(person))
 
-    def shorten(self, person: Person, policy: Policy) -> None:
-        """Cancel the unused tokens, and end all leases after the grace period. No lease gets longer."""
+    def shorten(self, person: Person, policy: Policy, seconds: int) -> None:
+        """Cancel the unused tokens, and end all leases within so many seconds. No lease gets longer."""
 
         def shorten(machine: OwnedMachine) -> None:
-            if machine["ends"] is None or machine["ends"] > self._wall() + policy.grace:
-                self._set_end(machine, policy.grace)
+            if machine["ends"] is None or machine["ends"] > self._wall() + seconds:
+                self._set_end(machine, seconds)
             self._retag(machine, policy.tags_for(person.claims).intersection(machine["tags"]))
             self._change_tags(machine, {owners.NEEDS_SIGN_IN}.difference(machine["tags"]))
 

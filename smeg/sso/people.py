@@ -40,9 +40,11 @@ class Person:
     strikes: int = 0
     """The rounds since her last confirmation in which her refresh has failed, while somebody else's has passed."""
     is_frozen: bool = False
-    """Whether her token was refused with most others, so that her leases stay as they are."""
+    """Whether her token was refused with most others, so that her leases are not extended."""
+    is_doubted: bool = False
+    """Whether no start or outage explains her freeze, so that her leases end within a day."""
     is_asked: bool = False
-    """Whether her machines were told of that. This happens once, like the shortening."""
+    """Whether her freeze was applied to her machines. This happens once, like the shortening."""
     tags: frozenset[str] | None = None
     """The tags that this service has given her. None in a file of 1.7.0."""
     user_info_claim: str = ""

@@ -9,11 +9,12 @@
 
 If most accepted people are rejected together, their leases are frozen instead:
 
-| When | At least | Why |
-|---|---|---|
-| at their first answer after a start or an outage | 2 | Unused refresh tokens die, and restored ones were rotated. |
-| in any round | 3 | A provider whose user directory is down rejects everybody. |
+| When | At least | Why | Verdict |
+|---|---|---|---|
+| first answer after a start or an outage | 2 | Unused refresh tokens die, and restored ones were rotated. | frozen |
+| any other round | 3 | A failed user directory rejects everybody, but so does a mass dismissal. | doubted |
 
+The leases of doubted people are frozen too, but end within a day.
 Once half of the frozen people have passed with their old tokens, those who are still rejected are refused.
 """
 
@@ -50,6 +51,7 @@ class Verdict(Enum):
     REFUSED = auto()
     STRIKE = auto()
     FROZEN = auto()
+    DOUBTED = auto()
     UNKNOWN = auto()
 
 
@@ -75,6 +77,8 @@ class Judge:
         """The people about whom the provider gave a usable answer."""
         self._frozen = 0
         """How many people the previous round froze. A fault can begin or end within a round, so both count."""
+        self._has_doubted = False
+        """Whether the previous round doubted people. Those who follow them have no outage as an excuse either."""
         self._has_waited = False
         """Whether the previous round put off its verdict on some rejections."""
 
@@ -82,6 +86,7 @@ class Judge:
         """A missed round, as after a suspend or with a broken policy, is an outage too."""
         if now > self._last_round + 2 * max(interval, 60):
             self._answered = set()
+            self._has_doubted = False
             self._last_round = now - interval
 
     def judge(self, answers: Sequence[Answer], now: float) -> dict[str, Verdict]:
@@ -90,6 +95,7 @@ class Judge:
         rejections = REJECTIONS if has_anybody_passed else (GRANT_REFUSED, REFRESH_REJECTED)
         if any(each.is_confirmed and each.person.is_frozen for each in answers):
             self._frozen = 0  # That fault is over, and does not excuse a new rejection.
+            self._has_doubted = False
 
         accepted = [each for each in answers if _was_accepted(each.person)]
         rejected = [each for each in accepted if each.code in rejections]
@@ -97,21 +103,25 @@ class Judge:
         older = [each for each in accepted if each.person.signed_in < self._last_round]
         failed_after_outage = [each for each in older if each.error and each.person.id not in self._answered]
         rejected_after_outage = [each for each in failed_after_outage if each.code in rejections]
+        follows_outage = self._are_most(rejected_after_outage, older, _MIN_AFTER_OUTAGE)
 
         frozen = []
         waiting = []
         if self._are_most(rejected, accepted, _MIN_IN_ANY_ROUND):
             frozen = rejected
-        elif self._are_most(rejected_after_outage, older, _MIN_AFTER_OUTAGE):
+        elif follows_outage:
             frozen = rejected_after_outage
         elif not self._has_waited and self._are_most(failed_after_outage, older, _MIN_AFTER_OUTAGE):
             # The outage has ended within this round, so the next one decides.
             waiting = rejected_after_outage
-        verdicts |= {each.person.id: Verdict.FROZEN for each in frozen}
+        excused = rejected_after_outage if follows_outage and not self._has_doubted else []
+        verdicts |= {each.person.id: Verdict.DOUBTED for each in frozen}
+        verdicts |= {each.person.id: Verdict.FROZEN for each in excused}
         verdicts |= {each.person.id: Verdict.UNKNOWN for each in waiting}
         verdicts |= {each.person.id: Verdict.REFUSED for each in _left_while_frozen(answers)}
 
         self._frozen = len(frozen)
+        self._has_doubted = bool(frozen) and not excused
         self._has_waited = bool(waiting)
         self._last_round = now
         self._answered = {id_ for id_, verdict in verdicts.items() if verdict is not Verdict.UNKNOWN}

@@ -155,7 +155,7 @@ def test_an_outage_of_the_user_directory_cuts_only_those_who_left_meanwhile(site
     for _round in range(STRIKES):
         checks.check_all()
     exit_code, said = status(site)
-    assert (hours(*people), exit_code, "user directory" in said) == ([WEEK] * 3, 3, True)
+    assert (hours(*people), exit_code, "user directory" in said) == ([24] * 3, 3, True)
 
     site.provider.reset()
     site.provider.revoke(ada.name)
@@ -163,6 +163,24 @@ def test_an_outage_of_the_user_directory_cuts_only_those_who_left_meanwhile(site
         site.check()
     assert (hours(*people), status(site)[0]) == ([1, WEEK, WEEK], 0)
     assert [NEEDS_SIGN_IN in each.phone()["tags"] for each in people] == [True, False, False]
+
+
+@pytest.mark.slow
+def test_a_dismissed_team_is_out_within_a_day_even_if_the_service_stops_after_its_verdict(site, monkeypatch):
+    people = [Visitor(site) for _ in range(4)]
+    for each in people:
+        each.add_phone()
+    checks = site.checks()
+    checks.check_all()
+    site.provider.errors = {each.name: INVALID_GRANT for each in people[1:]}
+    with monkeypatch.context() as stop:
+        stop.setattr("smeg.sso.accounts.Accounts.apply", lambda *_: None)
+        checks.check_all()
+    site.check(ahead=4 * 3600)
+    assert hours(*people) == [WEEK, 20, 20, 20]
+
+    people[1].sign_in()
+    assert hours(*people) == [WEEK, WEEK, 20, 20]
 
 
 def test_without_the_provider_the_policy_only_takes_access_away(site):

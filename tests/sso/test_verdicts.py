@@ -18,7 +18,8 @@ CODES = {"g": GRANT_REFUSED, "4": REFRESH_REJECTED, "5": REFRESH_CRASHED, "-": "
         ("+++ gg+", "RRC"), ("+++ 44+ 44+", "SSC"), ("+++ 555 555", "UUU"), ("4 4", "U"),  # Without an outage.
         ("+++ --- gg+", "FFC"), ("+++ asleep ggg", "FFF"), ("+++ --- g++", "RCC"), ("--+++ gg+++", "RRCCC"),
         ("--g", "UUU"), ("--g ggg", "FFF"), ("-gg g", "F"), ("--g --g", "UUR"),  # It ends within a round.
-        ("+++ ggg", "FFF"), ("++++ 555+", "FFFC"), ("++++++ ggg+++", "RRRCCC"),  # The user directory fails.
+        ("+++ ggg", "DDD"), ("++++ 555+", "DDDC"), ("++++++ ggg+++", "RRRCCC"),  # The user directory fails.
+        ("++++ -+++ ggg+", "DDDC"),  # One missing answer is no outage.
     ],
 )  # fmt: skip
 def test_the_verdicts_of_the_last_round(rounds, last):
@@ -64,12 +65,19 @@ def test_a_frozen_person_is_refused_once_half_of_the_frozen_have_passed(historie
 
 
 def test_a_failed_directory_freezes_a_person_who_has_just_signed_in():
-    assert judged(Judge(1000), "aan", "ggg") == "FFF"
+    assert judged(Judge(1000), "aan", "ggg") == "FFD"
 
 
-@pytest.mark.parametrize(("letters", "verdicts"), [("ggggg", "FFFFF"), ("+++g+", "CCCRC")])
+@pytest.mark.parametrize(("letters", "verdicts"), [("ggggg", "FFFDD"), ("+++g+", "CCCRC")])
 def test_a_rejection_right_after_a_freeze_joins_it_only_while_the_fault_lasts(letters, verdicts):
     judge = Judge(1000)
     judged(judge, "aaaaa", "+++++")
-    assert judged(judge, "aaaaa", "ggg++") == "FFFCC"
+    assert judged(judge, "aaaaa", "ggg++") == "DDDCC"
     assert judged(judge, "fffaa", letters) == verdicts
+
+
+def test_a_missed_answer_is_no_excuse_while_the_others_are_doubted():
+    judge = Judge(1000)
+    judged(judge, "aaaaa", "+++++")
+    assert judged(judge, "aaaaa", "ggg-+") == "DDDUC"
+    assert judged(judge, "fffaa", "gggg+") == "FFFDC"
