@@ -86,8 +86,10 @@ class RemovedAdmin(Changed):
     key: str
     left_out: NotRequired[int]
     """How many documents of the former admin are no longer valid, because the removal had no room to list them."""
+    cancelled_tokens: list[str]
+    """The ids of the former admin's tokens that had uses left. Unused ones that this node does not know end, too."""
     valid_tokens: list[str]
-    """The ids of the former admin's tokens that still work, because members have joined with them."""
+    """Always empty, because the removal cancels all tokens of the former admin."""
     kept_out: list[KeptOut]
     """With `undo`: the machines whose access has expired now."""
     warnings: list[ProblemRow]
@@ -95,7 +97,8 @@ class RemovedAdmin(Changed):
 
 
 ADMIN_REMOVE = Command(
-    "admin-remove", RemoveAdminRequest, RemovedAdmin, "Revoke the permissions of an admin. The node stays a member.",
+    "admin-remove", RemoveAdminRequest, RemovedAdmin,
+    "Revoke the permissions of an admin, and cancel its tokens. The node stays a member.",
     actor="mesh", effect="update", requires=("documents",),
     http=Http("DELETE /meshes/{mesh}/admins/{node}", "remove_admin"),
 )  # fmt: skip
@@ -156,6 +159,8 @@ class NodePermissions(NodeName, MemberPermissions, Changed):
     already: bool  # The member's permissions and tags were already as requested.
     ends: int | None
     """When the access ends, in seconds since 1970. It is null if the access is permanent."""
+    cancelled_tokens: list[str]
+    """The ids of the member's tokens that were cancelled, because they would have given back what it has lost."""
     warnings: list[ProblemRow]
     """The reasons why the change may not bind everywhere, such as members with an unsupported version."""
 

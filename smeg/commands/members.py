@@ -321,7 +321,7 @@ class Evicted(Changed):
     ended_tokens: list[str]
     """The ids of the tokens that still had uses, and that this eviction has revoked."""
     valid_tokens: list[str]
-    """The ids of the tokens that an evicted admin has created, and that still work."""
+    """Always empty, because the tokens of an evicted admin are among `ended_tokens`."""
     warnings: list[ProblemRow]
     """The access rules, tags and DNS records that refer to a removed member, with the commands that update them."""
 

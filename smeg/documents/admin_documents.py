@@ -129,14 +129,16 @@ def seal_invite_revocation(
     invite: bytes,
     by: Document,
     seed: Secret,
-    staying: Iterable[NodeKey],
+    staying: Iterable[NodeKey] | None,
     at: int,
     token: TokenSummary | None = None,
 ) -> Document:
-    """Revoke the invitation with this hash. Of the nodes that have joined with it, only `staying` stay."""
+    """Revoke the invitation with this hash. Of the nodes that have joined with it, only `staying` stay, or all
+    if that is None."""
     subject = remove_keys.invite_revocation_subject(invite)
-    fields = per_admin_fields(subject, by, seed, serial=at, at=at, listed=key_prefixes(staying), invite=invite)
-    return seal(Kind.REMOVE, mesh, fields | invite_fields(invite, closed=True) | token_fields(token), seed)
+    fields = per_admin_fields(subject, by, seed, serial=at, at=at, listed=key_prefixes(staying or ()), invite=invite)
+    fields |= invite_fields(invite, closed=staying is not None)
+    return seal(Kind.REMOVE, mesh, fields | token_fields(token), seed)
 
 
 def seal_expired_tokens(

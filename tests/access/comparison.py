@@ -45,8 +45,6 @@ def _in_tokens(run):
     answer = run.founder.shows("list-tokens")
     seen = {row["id"] for row in (*answer["tokens"], *answer["other_tokens"])}
     for token in run.model.tokens:
-        if token.is_in_doubt and token.id not in seen:
-            token.state = "gone"
         is_known = token.issuer == run.founder.id or token.users or token.tags
         if is_known and (token.id in seen) != run.model.is_valid(token):
             yield f"`list-tokens` {'has' if token.id in seen else 'lacks'} {token}"

@@ -44,7 +44,6 @@ class Token(Access):
     uses: int = 1
     is_for_clients: bool = False
     users: list[str] = field(default_factory=list)
-    is_in_doubt: bool = False
 
 
 @dataclass(eq=False)
@@ -259,6 +258,15 @@ class Model:
         token.state = "gone"
         self._cast_doubt(("token", token.id), spared=["in"])
 
+    def cancel_undoing(self, one, command, option, value, now):
+        """Before a `grant` or `revoke`: the node's tokens that would undo it end, and all their users stay."""
+        ends = changed(one, command, option, value, now).ends
+        for token in self.tokens:
+            gives_tag = command == "revoke" and f"tag:{value}" in token.tags
+            gives_time = ends < min(one.ends, token.ends)
+            if one.id in token.users and self.is_valid(token) and (gives_tag or gives_time):
+                token.state = "gone"
+
     def evict(self, one):
         """A node takes with it its token, its role, and the users of that token whom it has admitted."""
         self.end(one)
@@ -283,15 +291,13 @@ class Model:
                 self.remove_admin(self.nodes[id_])
 
     def remove_admin(self, admin):
-        """Its unused tokens end."""
+        """Its tokens end."""
         if admin.id not in self.admins:
             return
         del self.admins[admin.id]
         self._cast_doubt(("admin", admin.id), spared=["in", "forgotten"])
         for token in self.tokens:
-            if token.issuer == admin.id and token.users:
-                token.is_in_doubt = True
-            elif token.issuer == admin.id:
+            if token.issuer == admin.id:
                 token.state = "gone"
 
     def settle_doubts(self, node, listing):

@@ -157,6 +157,7 @@ def grant(run):
     if one is None or (is_expiry and one.id in run.model.admins):
         admin.refuses(command, text, option, value)
         return
+    run.model.cancel_undoing(one, command, option, value, admin.runtime.wall())
     merge(one, changed(one, command, option, value, admin.runtime.wall()))
     admin.does(command, text, option, value)
 
@@ -174,6 +175,7 @@ def partition(run):
             is_evicted = True
         else:
             command, option, value = change
+            run.model.cancel_undoing(one, *change, admin.runtime.wall())
             versions.append(changed(one, *change, admin.runtime.wall()))
             admin.does(command, one.id, option, value)
     run.world.run(run.pick([2, 25]))

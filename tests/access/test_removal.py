@@ -200,7 +200,7 @@ def test_an_undo_returns_a_machine_to_its_owner_and_names_the_thiefs_device():
 
 def test_why_and_a_second_join_say_that_access_has_expired():
     admin, laptop = Company(2).hosts
-    laptop.join(token := admin.does("invite", "--uses", "2", "--tag", "dev")["token"])
+    laptop.join(token := admin.does("invite", "--tag", "dev")["token"])
     admin.add_device("phone")
     for name in ("phone", "host2"):
         admin.does("grant", name, "--tag", "dev", "--lasts", "1s")

@@ -1,4 +1,4 @@
-"""The command line shows the ends of access, and the tokens that outlast their admin."""
+"""The command line shows the ends of access, and the tokens that end with their admin."""
 
 import pytest
 
@@ -19,8 +19,8 @@ def daemons(tmp_path):
         yield made
 
 
-def says(daemon, typed, answer=b""):
-    return at_terminal(daemon, typed, answer)[1]
+def says(daemon, typed):
+    return at_terminal(daemon, typed, b"")[1]
 
 
 def test_the_end_of_a_member_is_shown_before_and_after_it(daemons):
@@ -38,16 +38,15 @@ def test_the_end_of_a_member_is_shown_before_and_after_it(daemons):
     assert "no expiry" in says(admin, "history")
 
 
-@pytest.mark.parametrize(
-    ("typed", "answer", "state"), [("admin remove other", b"n\n", "valid"), ("evict other", b"y\n", "cancelled")]
-)
-def test_a_partly_used_token_of_a_removed_admin_is_listed_and_can_be_cancelled(daemons, typed, answer, state):
+@pytest.mark.parametrize("typed", ["admin remove other", "evict other"])
+def test_a_partly_used_token_of_a_removed_admin_is_cancelled(daemons, typed):
     admin, other, guest = daemons
     admin.ask("admin-add", mesh="home", node="other")
     wait_for("it is an admin", lambda: len(other.ask("admin-list", mesh="home")["admins"]) == 2, 20)
     token = other.ask("invite", mesh="home", uses=2)
     guest.ask("join-mesh", token=token["token"])
     wait_for("the guest is known", lambda: "guest" in admin.members("home"), 20)
-    assert f"still work: {token['id']}" in says(admin, typed, answer)
-    assert {row["id"]: row["state"] for row in admin.ask("list-tokens", mesh="home")["tokens"]}[token["id"]] == state
+    assert f"cancelled the token {token['id']}" in says(admin, typed)
+    states = {row["id"]: row["state"] for row in admin.ask("list-tokens", mesh="home")["tokens"]}
+    assert states[token["id"]] == "cancelled"
     assert "guest" in admin.members("home")

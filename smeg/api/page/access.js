@@ -166,7 +166,8 @@ export function changeAccess(client, world, node, changed, mesh = node.first.mes
     const revoked = before && !typed && (await change("revocations", { owner: row.ownerId }));
     if (!granted && !revoked) throw new Error("You have not changed anything.");
     const belongs = typed ? `belongs to ${typed}` : "has no owner";
-    finish(changed, `${name} ${belongs}, and its access ${expiryWords((revoked || granted).ends)}`, granted.warnings);
+    const outcome = `${name} ${belongs}, and its access ${expiryWords((revoked || granted).ends)}`;
+    finish(changed, [outcome, ...cancellations(granted, revoked)].join(". "), granted.warnings);
   });
 }
 
@@ -176,6 +177,13 @@ export function finish(changed, outcome, problems = []) {
   else close();
   changed(outcome);
 }
+
+// A sentence for each token that these answers have cancelled. A request that was not sent has a false answer.
+export const cancellations = (...answers) =>
+  answers
+    .filter(Boolean)
+    .flatMap((answer) => answer.cancelled_tokens)
+    .map((id) => `The token ${id} was cancelled`);
 
 // Throws if the sign-on service would give one of these tags back.
 export function checkRemovable(row, tags) {

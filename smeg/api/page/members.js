@@ -1,5 +1,6 @@
 // The dialogs that evict members and devices, and appoint admins.
 
+import { cancellations } from "./access.js";
 import { choice, meshField, close, field, open } from "./dialog.js";
 import { table } from "./lookups.js";
 import { button, hint } from "./panel.js";
@@ -151,7 +152,7 @@ function removeAdmin(client, mesh, row, changed) {
     ["604800", "the last week"],
   ]);
   const fields = [
-    h("p", {}, `${name} stays a member, but can no longer invite and evict.`),
+    h("p", {}, `${name} stays a member, but can no longer invite and evict. Its tokens are cancelled.`),
     field("Also undo its changes of", undo),
   ];
   open(
@@ -159,12 +160,12 @@ function removeAdmin(client, mesh, row, changed) {
     fields,
     "Remove",
     async (values) => {
-      await client.request(
+      const answer = await client.request(
         "DELETE",
         `/meshes/${mesh.id}/admins/${row.node || row.key}${values.undo && `?undo=${values.undo}`}`,
       );
       close();
-      changed(`${name} is no longer an admin of ${mesh.name}`);
+      changed([`${name} is no longer an admin of ${mesh.name}`, ...cancellations(answer)].join(". "));
     },
     true,
   );

@@ -1,6 +1,6 @@
 // The tab "People": who owns which machines, and the dialogs that extend or remove all access of a person.
 
-import { WEEK, cautions, durationField, expiryWords, finish, hasDeparted, leaseNote, now } from "./access.js";
+import { WEEK, cancellations, cautions, durationField, expiryWords, finish, hasDeparted, leaseNote, now } from "./access.js";
 import { addDevice } from "./devices.js";
 import { choice, close, field, open } from "./dialog.js";
 import { guestFields } from "./guests.js";
@@ -203,6 +203,7 @@ async function remove(client, world, mesh, person, changed) {
       ...done.rules.map((rule) => remainingRule(rule, person)),
       ...done.warnings.filter((one) => one.code !== "rule-remains"),
       ...done.evictions.flatMap(evictionWarnings),
+      ...cancellations(...done.removed_admins).map((message) => ({ message })),
     ];
     finish(changed, done.failures.length ? `${name} still has some access` : `${name} was removed`, problems);
   };
@@ -219,13 +220,7 @@ function hasMachineIn(world, mesh, person) {
   return rows.some((row) => row.ownerId === person.id || person.machines.some((one) => one.id === row.node));
 }
 
-function evictionWarnings({ evicted, warnings = [], valid_tokens: valid = [], ended_tokens: ended = [] }) {
-  const hint = "cancel them under Settings";
-  return [
-    ...warnings,
-    ...ended.map((id) => ({ message: `this also cancelled the token ${id}, which still had uses left` })),
-    ...(valid.length
-      ? [{ message: `these tokens of the admin ${evicted} still work: ${valid.join(", ")}`, hint }]
-      : []),
-  ];
+function evictionWarnings({ warnings = [], ended_tokens: ended = [] }) {
+  const cancelled = ended.map((id) => ({ message: `this also cancelled the token ${id}, which still had uses left` }));
+  return [...warnings, ...cancelled];
 }

@@ -1,6 +1,6 @@
 // The dialog that shows the permissions and the tags of a member, and grants or revokes them.
 
-import { checkRemovable } from "./access.js";
+import { cancellations, checkRemovable } from "./access.js";
 import { choice, close, field, meshField, open } from "./dialog.js";
 import { comparable, readable } from "./names.js";
 import { h, splitWords } from "./words.js";
@@ -73,12 +73,13 @@ export function rights(client, world, node, changed) {
     checkRemovable(node.rows.get(chosenMesh()), removed);
     let tags = null;
     if (added.length) ({ tags } = await change("grants", { tags: added }));
-    if (removed.length) ({ tags } = await change("revocations", { tags: removed }));
+    const revoked = removed.length && (await change("revocations", { tags: removed }));
+    if (revoked) ({ tags } = revoked);
     if (tags && values.how === "grants") tags = [...new Set([...typed, ...tags].map(lowered))];
     const granted = hasOthers && (await change(values.how, values.role ? { ...others, role: values.role } : others));
     close();
     const warnings = (granted?.warnings ?? []).map((warning) => `Warning: ${warning.message}`);
-    const outcome = [tags && tagWords(node.name, tags), granted && rightWords(node.name, granted), ...warnings];
-    changed(outcome.filter(Boolean).join(". "));
+    const outcome = [tags && tagWords(node.name, tags), granted && rightWords(node.name, granted)];
+    changed([...outcome.filter(Boolean), ...cancellations(revoked, granted), ...warnings].join(". "));
   });
 }

@@ -1,6 +1,6 @@
 // Tags, evicts or forgets several machines. Each machine gets its own request, and every failure is reported.
 
-import { checkRemovable } from "./access.js";
+import { cancellations, checkRemovable } from "./access.js";
 import { choice, close, dialogElement, field, open } from "./dialog.js";
 import { readable } from "./names.js";
 import { hint } from "./panel.js";
@@ -45,7 +45,9 @@ export function tag(client, lines, finish) {
   open(`Change the tags of ${subject(lines)}`, fields, "Save", ({ tags, how }, form) =>
     forEach(lines, form, "Changed the tags of", finish, async ({ row }) => {
       if (how === "revocations") checkRemovable(row, splitWords(tags));
-      await client.request("POST", `/meshes/${row.mesh}/${how}`, { node: idOf(row), tags: splitWords(tags) });
+      const body = { node: idOf(row), tags: splitWords(tags) };
+      const answer = await client.request("POST", `/meshes/${row.mesh}/${how}`, body);
+      return cancellations(answer).map((sentence) => `${sentence}.`);
     }),
   );
 }

@@ -6,14 +6,13 @@ import click
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.id_prefixes import confirm_id_prefix
-from smeg.cli.membership.removal_warnings import offer_to_cancel, warn_of_lost_devices
+from smeg.cli.membership.removal_warnings import report_cancelled_tokens, warn_of_lost_devices
 from smeg.cli.output import Cell, local_time, name_and_id, short_id, show_rows
 from smeg.cli.parameters import NODE, Duration, mesh_argument
 from smeg.cli.program import report, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.admins import ADMIN_ADD, ADMIN_LIST, ADMIN_REMOVE, AdminList, AdminRow, KeptOut
 from smeg.commands.meshes import DEVICES_LOST
-from smeg.steps.inviting import may_be_admin
 from smeg.steps.removal_impact import removal_warnings
 
 
@@ -72,13 +71,13 @@ def add(settings: CliSettings, mesh: str, node: str) -> None:
 @click.option("--undo", type=Duration(ADMIN_CERTIFICATE_LIFETIME), metavar="TIME",
               help="Also undo what NODE did in the last TIME, such as 2h, and remove the nodes that it "
                    "invited.")  # fmt: skip
-@click.option("--yes", is_flag=True, help="Ask no questions, and cancel no tokens.")
+@click.option("--yes", is_flag=True, help="Do not ask or pause.")
 @with_settings
 def remove(settings: CliSettings, mesh: str, node: str, undo: int | None, yes: bool = False) -> None:
     """Revoke the admin permissions of NODE.
 
-    NODE stays a member, unless you run `smeg-cli evict`. Its admin key and its unused tokens stop working. The command
-    lists its partly used tokens, which stay valid. NODE can also be a key that `admin list` shows.
+    NODE stays a member, unless you run `smeg-cli evict`. Its admin key and its tokens stop working, but the members
+    that have joined with them stay. NODE can also be a key that `admin list` shows.
     """
     if not yes:
         node = confirm_id_prefix(settings, mesh, node, "Remove {} as an admin")
@@ -88,6 +87,8 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None, yes: b
     result = settings.ask(ADMIN_REMOVE({"mesh": mesh, "node": node, "undo": undo}))
     removed = name_and_id(result["removed"], result["node"] or result["key"])
     show_done(settings, result, f"{removed} is no longer an admin of {mesh}")
+    if settings.machine_format is None:
+        report_cancelled_tokens(result["cancelled_tokens"])
 
     # A removal lists the admin's signed changes that stay valid, and that list has a size limit.
     if invalidated := result.get("left_out"):
@@ -98,8 +99,6 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None, yes: b
     for warning in result["warnings"]:
         if warning["code"] != DEVICES_LOST:  # That was shown before.
             report_with_hint("warning", warning)
-    if tokens := result["valid_tokens"]:
-        offer_to_cancel(settings, mesh, tokens, may_ask=not yes and may_be_admin(settings.ask, mesh))
 
 
 def _report_kept_out(mesh: str, machine: KeptOut) -> None:

@@ -6,7 +6,7 @@ import click
 
 from smeg.cli.expiry_parameters import LASTS
 from smeg.cli.id_prefixes import confirm_id_prefix
-from smeg.cli.membership.removal_warnings import warn_of_lost_devices
+from smeg.cli.membership.removal_warnings import report_cancelled_tokens, warn_of_lost_devices
 from smeg.cli.network_parameters import owner_option, prefix, tag
 from smeg.cli.output import local_time, name_and_id
 from smeg.cli.parameters import NODE, mesh_argument
@@ -46,6 +46,7 @@ def grant(
 
     Run this on an admin. NODE keeps its address and its tunnels. If NODE is offline, new permissions apply when it is
     back. Tags and --lasts apply at once, also to a device. An expired member that is extended reconnects by itself.
+    An earlier expiry cancels the token of NODE, if that has uses left and gives longer access.
     """
     if not (prefixes or exit_ or role or tags or lasts or owner):
         raise click.UsageError("say what to allow: --prefix, --exit, --role, --tag, --owner or --lasts")
@@ -83,7 +84,7 @@ def revoke(
     """Revoke tags or permissions of a member.
 
     Run this on an admin. The other members apply it at once, even if NODE is offline or does not cooperate. Only
-    `smeg-cli grant` undoes it.
+    `smeg-cli grant` undoes it. If NODE could get it back by joining again with its token, that token is cancelled.
     """
     if not (prefixes or exit_ or tags or owner):
         raise click.UsageError("say what to revoke: --prefix, --exit, --tag or --owner")
@@ -118,6 +119,7 @@ def _show_permissions(request: GrantRequest, result: NodePermissions) -> None:
         role = "a peer" if result["role"] == "peer" else "only a client"
         report("done", f"{member} {may} be {role}")
 
+    report_cancelled_tokens(result["cancelled_tokens"])
     for warning in result["warnings"]:
         report_with_hint("warning", warning)
 

@@ -1,17 +1,14 @@
-"""Warns of the side effects of a removal: the loss of the last admin, the root key or devices, and valid tokens."""
+"""Reports the side effects of a removal: the loss of the last admin, the root key, devices or tokens."""
 
 from __future__ import annotations
 
-import shlex
 import sys
 from collections.abc import Sequence
 
 import click
 
-from smeg.cli.output import confirm
 from smeg.cli.program import report, report_with_hint
 from smeg.cli.settings import CliSettings
-from smeg.commands.invitations import CANCEL_TOKEN
 from smeg.commands.meshes import DEVICES_LOST
 from smeg.commands.values import ProblemRow
 from smeg.steps.polling import interruptible_sleep
@@ -42,16 +39,8 @@ def _warn_and_pause(losses: Sequence[ProblemRow], yes: bool) -> None:
         interruptible_sleep(CANCEL_WINDOW_SECONDS)
 
 
-def offer_to_cancel(settings: CliSettings, mesh: str, tokens: Sequence[str], may_ask: bool) -> None:
-    """List the valid tokens of a removed admin. At a terminal, cancel them if the user agrees."""
-    if not tokens or settings.machine_format is not None:
-        return
-    report("warning", f"these tokens of the former admin still work: {', '.join(tokens)}")
-    is_terminal = sys.stdin.isatty() and sys.stderr.isatty()
-    agrees = may_ask and is_terminal and confirm("Cancel them? The members that have used them stay.", default=True)
+def report_cancelled_tokens(tokens: Sequence[str]) -> None:
     for token in tokens:
-        if agrees:
-            settings.ask(CANCEL_TOKEN({"mesh": mesh, "token": token}))
-            report("done", f"cancelled the token {token}")
-        else:
-            report("hint", f"on an admin, run `{shlex.join(['smeg-cli', 'cancel-token', mesh, token])}`")
+        report("done", f"cancelled the token {token}, which still had uses left")
+    if tokens:
+        report("hint", "other members that have used such a token stay; `smeg-cli invite` creates a new one")

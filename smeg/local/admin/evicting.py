@@ -73,6 +73,7 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
 
     invites = {effects.target.certified.joined_with for effects in evictions}
     ended_tokens = [row["id"] for row in usable_tokens(context, invites)]
+    ended_tokens += [token for each in removals for token in each.cancelled_tokens if token not in ended_tokens]
     removed = _removed_members(evictions)
     response: Evicted = {
         "evicted": target.record.name if target is not None else name,
@@ -80,7 +81,7 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
         "tunnels": [wireguard_text(effects.target.certified.wireguard) for effects in evictions],
         "guests": _admitted_rows(evictions, node),
         "ended_tokens": ended_tokens,
-        "valid_tokens": [token for each in removals for token in each.valid_tokens if token not in ended_tokens],
+        "valid_tokens": [],
         "warnings": stale_reference_warnings(directory, removed, context.wall()) + _lost_devices(inventory, removed),
         "changed": bool(documents),
     }

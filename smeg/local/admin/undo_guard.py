@@ -20,10 +20,12 @@ from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange
 from smeg.documents.version_vectors import has_seen
 from smeg.errors import Problem
+from smeg.local.admin.implied_cancellations import issued_under
 from smeg.local.admin.retained_documents import uncertified_members
 from smeg.local.context import MeshContext
 from smeg.local.devices.lost_devices import device_losses
 from smeg.membership.inventory import DeviceEntry, Entry, NodeEntry, State
+from smeg.membership.known_tokens import KnownToken
 from smeg.model.devices.details import AdminAction
 from smeg.model.settings import limits, tags
 from smeg.model.settings.owners import ordinary_tags, owner_of
@@ -48,6 +50,8 @@ class UndoGuard:
         self.documents: list[bytes] = []
         self.kept_out: list[KeptOut] = []
         self.warnings: list[Problem] = []
+        self.reopened_tokens: list[KnownToken] = []
+        """The admin's own tokens whose cancellation is undone. The removal has to cancel them again."""
         self._context = context
         self._certificates = certificates
         self._retained = retained
@@ -250,11 +254,11 @@ class UndoGuard:
                 self._warn(message, f"admin remove {self._mesh} {id_}")
 
     def _check_tokens(self) -> None:
-        for token in self._after.open_tokens(self._context.wall()):
-            issuers = (each for each in self._certificates if token.summary and each.startswith(token.summary.issuer))
-            removed_issuer = next(issuers, b"")
-            was_cancelled = self._before.tokens[token.hash].is_cancelled
-            if was_cancelled and self._stays(removed_issuer, token.hash):
+        open_tokens = self._after.open_tokens(self._context.wall())
+        reopened = [token for token in open_tokens if self._before.tokens[token.hash].is_cancelled]
+        self.reopened_tokens = issued_under(self._certificates, reopened)
+        for token in reopened:
+            if token not in self.reopened_tokens:
                 self._warn(f"the token {token.id} works again", f"cancel-token {self._mesh} {token.id}")
 
     def _check_rules(self) -> None:

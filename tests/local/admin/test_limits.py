@@ -178,7 +178,7 @@ def test_a_revocation_binds_while_its_holder_is_off_and_only_a_grant_lifts_it():
     ends = row(team.server, team.guest)["ends"]
     team.guest.crash()
     answer = team.grant(revoke=True, exit=True, prefixes=SUBNETS[1:])
-    assert [warning["code"] for warning in answer["warnings"]] == ["token-still-valid"]
+    assert answer["warnings"] == []
     assert not team.grant(revoke=True, exit=True)["changed"]
     team.world.run(2)
     assert row(team.server, team.guest)["rights"] == {"role": "peer", "prefixes": SUBNETS[:1], "exit": False}
