@@ -279,13 +279,12 @@ class RoutingTable(Scheduled):
         self.path_vector.join(mesh, routed.position, routed.policy.bridge)
         routed.update_device_routes()
 
-        changed = self._check_advertisements(routed, now)
-
-        # Read which subnets other members withhold, or offer only as a last resort. IPv4 depends on that.
-        routed.offers_of_others = read_offers(routed.received, self._own, self._mesh_prefixes)
+        # Read which subnets other members offer only as a last resort. The IPv4 routes depend on that.
         routed.update_impaired_routers()
         self._update_ipv4(routed, now)
-        routed.update_offered(self._policy.offers)
+
+        changed = self._check_advertisements(routed, now)
+        routed.update_offered(read_offers(routed.received, self._own, self._mesh_prefixes), self._policy.offers, now)
 
         # Tell the path vector which exit nodes and subnet routers are impaired, so that it prefers the others.
         routed.faulty_exits.update(routed.received, routed.ipv4.addresses())
@@ -302,9 +301,7 @@ class RoutingTable(Scheduled):
         subnets = routable_shares(self._policy.shares, without_host_route)
         routed.services.verdicts = self._service_verdicts.get(routed.id, {})
         routed.services.domain = f"{routed.name}.{self._policy.dns_zone}"
-        # Without an address, the host could not keep a withheld subnet off its default route.
-        needed = self._policy.ipv4 or routed.offers_of_others.has_ipv4
-        routed.update_ipv4(subnets, needed=needed, wall=self._wall(), now=now)
+        routed.update_ipv4(subnets, needed=self._policy.ipv4, wall=self._wall(), now=now)
 
     def _check_advertisements(self, routed: RoutedMesh, now: float) -> Mapping[NodeKey, Advertisements]:
         """Check the members' advertisements again. Returns the usable ones of each member whose set has changed."""
@@ -423,7 +420,8 @@ class RoutingTable(Scheduled):
         """Whether this node asks every member of a mesh to have an IPv4 address."""
         # The members are to keep their addresses until a withheld subnet is back.
         withholds_subnet = routed.ipv4.shares != routed.ipv4.offered
-        return self._policy.ipv4_for_all or withholds_subnet
+        has_lost_subnet = any(mapped(share.network) in routed.withheld for share in self._policy.shares)
+        return self._policy.ipv4_for_all or withholds_subnet or has_lost_subnet
 
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
         return {mesh: self._problems_in(mesh) for mesh in self._meshes}

@@ -12,11 +12,13 @@ from ipaddress import IPv6Network
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
-from smeg.model.addressing.ipv4 import ALL_IPV4
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.withheld_offers import unserved_subnets, withheld_offers
 from smeg.routing.member_advertisements import is_routable_subnet
 from smeg.routing.received_advertisements import ReceivedAdvertisements
+
+LINGER_SECONDS = 2.0
+"""Withholding moves an offer from one annex to another, and the two may arrive separately."""
 
 
 class OfferedPrefixes(Struct, frozen=True):
@@ -25,16 +27,31 @@ class OfferedPrefixes(Struct, frozen=True):
     originated: frozenset[IPv6Network] = frozenset()
     """The subnets whose routers are members."""
     indirect: frozenset[IPv6Network] = frozenset()
-    """The subnets behind bridges, and the mapped subnets of withheld ones."""
+    """The subnets behind bridges, and those that members list as `unserved`."""
     meshes: frozenset[IPv6Network] = frozenset()
 
     @property
     def subnets(self) -> frozenset[IPv6Network]:
         return self.originated | self.indirect
 
+
+class LingeringOffers:
+    """Keeps each prefix for `LINGER_SECONDS` after its last offer. Times are monotonic seconds."""
+
+    def __init__(self) -> None:
+        self._offered: frozenset[IPv6Network] = frozenset()
+        self._ends_at: dict[IPv6Network, float] = {}
+
+    def update(self, offered: frozenset[IPv6Network], now: float) -> frozenset[IPv6Network]:
+        """Returns `offered`, and the prefixes that linger."""
+        ends_at = self._ends_at | dict.fromkeys(self._offered - offered, now + LINGER_SECONDS)
+        self._ends_at = {prefix: at for prefix, at in ends_at.items() if at > now and prefix not in offered}
+        self._offered = offered
+        return offered.union(self._ends_at)
+
     @property
-    def has_ipv4(self) -> bool:
-        return any(prefix.subnet_of(ALL_IPV4) for prefix in self.originated)
+    def next_check(self) -> float | None:
+        return min(self._ends_at.values(), default=None)
 
 
 def read_offers(received: ReceivedAdvertisements, own: NodeKey, overlays: frozenset[IPv6Network]) -> OfferedPrefixes:

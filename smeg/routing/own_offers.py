@@ -18,7 +18,7 @@ from ipaddress import IPv6Network
 from smeg import messages as m
 from smeg.documents.annexes import Annex
 from smeg.model.addressing import ipv4
-from smeg.model.routes import shares
+from smeg.model.routes import shares, withheld_offers
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.routing.advertisement_labels import advertised
@@ -66,6 +66,9 @@ class OwnOffers:
         """The fault of each offer that is only a last resort."""
         self.withheld: frozenset[IPv6Network] = frozenset()
         """The offers not to advertise: the `failures`, and those that have not been checked yet."""
+        self._offered_before: frozenset[IPv6Network] = frozenset()
+        self.awaiting_checks: frozenset[IPv6Network] = frozenset()
+        """The subnets from before the restart that are neither advertised nor known to have failed."""
 
     def inherit(self, own: Mapping[str, Annex]) -> None:
         """Adopt the offers in the annexes that this node published before its restart."""
@@ -73,6 +76,10 @@ class OwnOffers:
         mapped_subnets = [ipv4.mapped(share.network) for share in ipv4_subnets]
         published = frozenset(advertised(own)).union(mapped_subnets)
         self._ready_offers |= published - self._report.failed
+
+        body = own[withheld_offers.LABEL].body if withheld_offers.LABEL in own else b""
+        not_advertised = (*withheld_offers.read_body(body), *withheld_offers.read_unserved(body))
+        self._offered_before = published.union(not_advertised) - {DEFAULT_ROUTE}
 
     def set_report(self, report: m.AdvertisementsChecked) -> None:
         self._report = report
@@ -97,6 +104,9 @@ class OwnOffers:
 
         self._ready_offers &= wanted
         unchecked = (wanted - self._report.checked - self._ready_offers) if policy.awaits_host else frozenset()
+        unprobed = policy.behind - health.reachable_prefixes(policy)
+        self.awaiting_checks = (self._offered_before & (unchecked | unprobed)).difference(self.failures)
+
         before = self.withheld
         self.withheld = unchecked.union(self.failures)
         return before ^ self.withheld

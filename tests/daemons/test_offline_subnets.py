@@ -40,6 +40,7 @@ class Hotel:
         self.router.call("join-mesh", token=self.laptop.ask_in_process("invite", *grants)["token"])
         for subnet in SUBNETS:
             self.router.call("share", network=subnet, site="office", translated=True)
+        self.wait_until_routed()
         self.wait_for_pings("1 received")
 
     def wait_for_pings(self, text):
@@ -85,3 +86,19 @@ def test_a_subnet_stays_unreachable_without_its_router_even_after_a_reboot(hotel
     laptop.cli_in_process("evict", "router", "--yes")
     hotel.wait_for_pings("1 received")
     assert hotel.leaks() > 0
+
+
+@pytest.mark.long
+def test_no_packet_leaks_while_a_router_withholds_its_subnet_restarts_and_offers_it_again(hotel):
+    router = hotel.router
+    for address in PRINTER:
+        hotel.laptop.host.start(["ping", "-q", "-i0.01", "-w600", address])
+
+    run(router.host, "ip route flush default", "ip -6 route flush default", "ip address flush dev lan")
+    hotel.wait_for_pings("nreachable")
+    router.stop()
+    router.start()
+    run(router.host, f"ip address add {PRINTER[0]}/24 dev lan", f"ip address add {PRINTER[1]}/64 dev lan nodad")
+    hotel.wait_for_pings("1 received")
+
+    assert hotel.leaks() == 0

@@ -15,8 +15,10 @@ from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule,
 from smeg.model.routes.shares import Share
 from smeg.prefixes import Network
 from smeg.replacing import replace
+from smeg.routing.core import RoutingTable
+from smeg.routing.offered_prefixes import LINGER_SECONDS
 from tests.answers.route_views import why
-from tests.helpers.builders import grant
+from tests.helpers.builders import WALL, grant
 from tests.routing.routed_meshes import BRIDGE, PLAIN, Daemon, Meshes, mute
 
 OFFICE, ALIAS = IPv4Network("198.51.100.0/24"), IPv4Network("192.168.9.0/24")
@@ -40,10 +42,12 @@ def offered(world: Meshes, daemon: Daemon) -> set[Network]:
 def power_off(world: Meshes, daemon: Daemon) -> None:
     daemon.alive = False
     world.settle()
+    world.wait()
 
 
 def reconfigure(world: Meshes, daemon: Daemon, policy: RoutePolicy) -> None:
     daemon.table.handle(m.Reconfigured(daemon.label, 25, policy), world.now)
+    world.settle()
     world.wait()
 
 
@@ -61,10 +65,34 @@ def test_withheld_subnets_stay_offered_and_keep_ipv4_on() -> None:
     world, router, user = office()
     router.table.handle(m.NetworksLost(ROUTER.offers), world.now)
     world.settle()
+    world.wait()
 
     assert offered(world, user) == ALL
     assert user.routes[world["a"].id].address is not None
     assert not user.routes[world["a"].id].ipv4
+
+
+@pytest.mark.parametrize("was_withheld", [False, True])
+def test_subnets_stay_offered_while_a_restarted_router_checks_them(was_withheld: bool) -> None:
+    world, router, user = office()
+    if was_withheld:
+        router.table.handle(m.NetworksLost(ROUTER.offers), world.now)
+        world.settle()
+
+    router.table = RoutingTable(router.key, replace(ROUTER, probed=True, awaits_host=True), lambda: WALL)
+    router.admitted.clear()
+    world.settle()
+    world.wait()
+    assert offered(world, user) == ALL
+    assert not user.vias(world["a"])
+
+
+def test_an_offer_outlasts_the_gap_between_two_annexes() -> None:
+    world, router, user = office()
+    mute(world, router)
+    world.publish(world["a"].id, router.key, {})
+    world.wait(LINGER_SECONDS / 2)
+    assert offered(world, user) == ALL
 
 
 def test_an_offer_ends_with_unshare() -> None:
@@ -78,6 +106,7 @@ def test_an_offer_ends_with_the_membership_of_its_router() -> None:
     power_off(world, router)
     del world.daemons["router"]
     world.settle()
+    world.wait()
     assert offered(world, user) == set()
 
 
@@ -99,6 +128,7 @@ def test_a_member_cannot_withhold_what_it_could_not_advertise() -> None:
     body = withheld_offers.body(dict.fromkeys(listed, "why not"), unserved=listed)
     world.publish(world["a"].id, router.key, {withheld_offers.LABEL: body})
     world.settle()
+    world.wait()
     assert offered(world, user) == set()
 
 
@@ -141,5 +171,6 @@ def test_bridges_report_a_subnet_with_an_offline_router_until_its_offer_ends() -
     assert LAB not in user.vias(world["a"])
 
     del world.daemons["router"]
+    world.settle()
     world.wait()
     assert LAB not in offered(world, user)

@@ -3,8 +3,9 @@
 The list is the annex `LABEL`, by which `status` on other nodes explains a missing route. IPv4 subnets are IPv4-mapped,
 and `::/0` is the exit node. An exit node that is listed but still advertised is degraded, and only a last resort.
 An impaired subnet is a last resort, too. It is listed under `last_resort`, because members report any of the
-`networks` as withdrawn. `unserved` lists the further subnets that members must keep off their default routes: the
-configured mapped subnets of withheld ones, and on a bridge the subnets whose routers in another mesh are offline.
+`networks` as withdrawn. `unserved` lists the further subnets that members must keep off their default routes: those
+that await their checks after a restart, the configured mapped subnets of all these, and on a bridge the subnets whose
+routers in another mesh are offline.
 """
 
 from __future__ import annotations
@@ -86,7 +87,7 @@ def read_impaired(body: bytes) -> Withheld:
     return impaired
 
 
-def _read_unserved(body: bytes) -> Withheld:
+def read_unserved(body: bytes) -> Withheld:
     _withheld, _impaired, unserved = _read(body) or ({}, {}, {})
     return unserved
 
@@ -116,7 +117,7 @@ def impaired_subnets(members: Members, annexes: Annexes) -> dict[NodeKey, Withhe
 
 def unserved_subnets(members: Members, annexes: Annexes) -> dict[NodeKey, Withheld]:
     """The subnets that each member lists as `unserved`, as far as its certificate allows them."""
-    return _allowed(members, annexes, _read_unserved)
+    return _allowed(members, annexes, read_unserved)
 
 
 def _allowed(members: Members, annexes: Annexes, read: Callable[[bytes], Withheld]) -> dict[NodeKey, Withheld]:
