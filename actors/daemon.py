@@ -18,25 +18,25 @@ from contextlib import suppress
 
 from actors.control.actor import ControlActor
 from actors.gossip.actor import LIMITS, GossipActor
-from actors.gossip.io import system_io
+from actors.gossip.edges.proxied import CONNECT_SECONDS
+from actors.gossip.edges.system import system_io
+from actors.host.edges.facts import check_no_other_vpn
+from actors.host.edges.stale_interfaces import remove_interfaces_of
 from actors.node.actor import Node
 from actors.node.environment import ActorEnvironment
 from actors.node.optional_actors import optional_actors
 from actors.node.stop_order import LEAVE_TIMEOUT_SECONDS, STAGES
-from actors.runtimes.logs import configure_logs, log
-from actors.runtimes.runtime import Runtime
-from actors.runtimes.threads import ThreadedRuntime
+from actors.root_helper.privilege_separation import NOT_SEPARATED, Separation
+from actors.runtime.interface import Runtime
+from actors.runtime.logs import configure_logs, log
+from actors.runtime.threads import ThreadedRuntime
 from smeg import __version__
 from smeg.config.configuration import Config
 from smeg.config.userspace import check_userspace, ineffective_keys
 from smeg.config.variables import misspelt_variable_warnings
-from smeg.edges.as_root.privilege_separation import NOT_SEPARATED, Separation
 from smeg.edges.disk.configured_token import NoRejoinMarkers
 from smeg.edges.disk.lock import LOCK_FILE, wait_until_unlocked
 from smeg.edges.disk.store import Store
-from smeg.edges.gossip.proxied import CONNECT_SECONDS
-from smeg.edges.host_setup.facts import check_no_other_vpn
-from smeg.edges.host_setup.stale_interfaces import remove_interfaces_of
 from smeg.edges.system import root_helper
 from smeg.edges.system.delayed_cleanup import remove_later
 from smeg.edges.system.own_process import own_privileges, raise_open_file_limit
@@ -49,9 +49,9 @@ from smeg.edges.wireguard.backends import open_backend
 from smeg.edges.wireguard.port import WireGuardPort
 from smeg.edges.wireguard.underlay import Underlay
 from smeg.errors import LocalError, Problem
-from smeg.local.startup import Keys
 from smeg.messages import Leftovers, Reload, Shutdown
-from smeg.replacing import replace
+from smeg.model.membership.startup import Keys
+from smeg.util.replacing import replace
 
 LEFTOVERS_BY_SIGNAL = {
     signal.SIGINT: Leftovers.NOTHING,

@@ -71,7 +71,7 @@ def _run_daemon(path: Path | None, state_dir: Path | None, clean_up: bool) -> No
         _exit_because_down(path)
     # Whatever is imported before the root helper is forked takes memory in that process, too.
     with _gc_paused():
-        from smeg.edges.as_root.privilege_separation import separate_privileges
+        from actors.root_helper.privilege_separation import separate_privileges
         from smeg.edges.disk.lock import early_lock, refuse_if_locked
         from smeg.edges.disk.volumes import state_folder
         from smeg.edges.system import root_helper
@@ -133,10 +133,10 @@ def _gc_paused() -> Iterator[None]:
 
 def _restore_kill_switch(path: Path | None, state_dir: Path | None) -> None:
     """Raises `LocalError`. If the configuration is unreadable, the kill switch is first restored with the defaults."""
+    from actors.host.edges.kill_switch import restore_after_boot
     from smeg.edges.disk.volumes import state_folder
-    from smeg.edges.host_setup.kill_switch import restore_after_boot
     from smeg.edges.system.config_source import ConfigSource, ConfigText
-    from smeg.replacing import replace
+    from smeg.util.replacing import replace
 
     source = ConfigSource(path, state_dir, os.environ)
     config = source.parse(ConfigText())

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import click
 
+from actors.control.reports.metrics import families
 from actors.program import main as node
-from smeg.answers.metrics import families
 from smeg.api.main import main as api
 from smeg.cli.main import COMMANDS
 from smeg.cli.main import main as cli

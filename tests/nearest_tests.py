@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path, PurePath
 
 ROOT = Path(__file__).parents[1]
-TESTED_ELSEWHERE = {"steps": ("cli", "api", "remote"), "messages": ("actors",)}
+TESTED_ELSEWHERE = {"crdt": ("membership",), "client": ("cli", "api", "remote"), "messages": ("actors",)}
 """The test folders for those folders of `smeg/` that have no namesake."""
 
 
@@ -16,6 +16,8 @@ def folders_for(file: PurePath) -> tuple[str, ...]:
     match file.parts:
         case ("smeg" | "tests", folder, _, *_):
             return TESTED_ELSEWHERE.get(folder, (folder,))
+        case ("actors", folder, _, *_):
+            return (folder, "actors")
         case ("actors" | "scenarios" as folder, *_):
             return (folder,)
     return ()

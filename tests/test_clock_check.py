@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.clock_check import EARLIEST_PLAUSIBLE_TIME, check_clock, utc_time
+from actors.mesh.authority import Authority
+from actors.mesh.mesh_creation import create_mesh
 from smeg.documents.keys import node_key, wireguard_text
 from smeg.errors import LocalError
-from smeg.local.authority import Authority
-from smeg.local.mesh_creation import create_mesh
 from smeg.model.devices.device_list import with_device
+from smeg.problems.clock_check import EARLIEST_PLAUSIBLE_TIME, check_clock, utc_time
 from tests.helpers.builders import VERIFIER, WALL, secret
 
 KEYS = (secret("identity"), secret("curve"), secret("wireguard"))

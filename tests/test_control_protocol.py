@@ -10,7 +10,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from smeg.control_protocol import (
+from smeg.commands.protocol import (
     MAX_REPLY,
     MAX_REQUEST,
     Command,

@@ -2,8 +2,8 @@
 
 import pytest
 
+from smeg.acl.parser import read
 from smeg.config.values import bridge_switch
-from smeg.rules.parser import read
 
 
 @pytest.mark.parametrize(

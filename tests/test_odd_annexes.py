@@ -10,21 +10,22 @@ from pathlib import Path
 import orjson
 import pytest
 
+from smeg.acl.signed_rules import unpack
+from smeg.dns.zone_meshes import CHECK_LABEL_PREFIX, SHORT_LABEL
 from smeg.documents.annex_readers import READERS
 from smeg.model.settings.tag_merging import write_tags
 from smeg.model.settings.tags import member_setting_name
-from smeg.names.zone_meshes import CHECK_LABEL_PREFIX, SHORT_LABEL
-from smeg.rules.signed_rules import unpack
-from smeg.untrusted_json import MAX_DEPTH, parse_json
+from smeg.util.untrusted_json import MAX_DEPTH, parse_json
 from tests.helpers.odd_annexes import RULES, MeshWithLiar, odd_bodies
 from tests.helpers.odd_values import DEEP, variants
 
 ROOT = Path(__file__).parents[1]
-OUTSIDE = ("api", "cli", "edges", "sso", "steps")
+OUTSIDE = ("api", "cli", "client", "edges", "root_helper", "sso")
 CORES = {
     file: file.read_text()
-    for file in (ROOT / "smeg").rglob("*.py")
-    if file.relative_to(ROOT / "smeg").parts[0] not in OUTSIDE
+    for top in ("smeg", "actors")
+    for file in (ROOT / top).rglob("*.py")
+    if set(file.relative_to(ROOT).parts).isdisjoint(OUTSIDE)
 }
 
 

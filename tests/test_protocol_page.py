@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from smeg.crdt.roster import Verdict
 from smeg.documents.keys import NodeKey
-from smeg.membership.roster import Verdict
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE, choose_exit
 from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore
 from tests.membership.replicas import store_with

@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from actors.node.mesh_entry import MeshEntry
+from actors.paths.preshared_pairs import KeyRequest, KeyState
 from smeg import messages as m
-from smeg.control_protocol import Command
+from smeg.client.codes.short_codes import ActiveCode, Code
+from smeg.commands.protocol import Command
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret
-from smeg.local.codes.short_codes import ActiveCode, Code
-from smeg.local.startup import Keys, Origin
 from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
+from smeg.model.membership.startup import Keys, Origin
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import InterfaceSpec
-from smeg.paths.agreements.preshared_pairs import KeyRequest, KeyState
 
 TEXT = "amber-fox"
 KEY = Secret(TEXT.encode())

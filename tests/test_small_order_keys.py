@@ -7,21 +7,21 @@ from contextlib import closing
 
 import pytest
 
+from actors.gossip.edges import dial_back
+from actors.gossip.edges.proven_endpoints import ProvenEndpoints
+from actors.mesh.contact_attempts import JOIN_GIVE_UP_AFTER
+from actors.mesh.joining import JoinHandshake
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.tokens import Contact
 from smeg.documents.verifier import Verifier
-from smeg.edges.gossip import dial_back
-from smeg.edges.gossip.proven_endpoints import ProvenEndpoints
-from smeg.local.contact_attempts import JOIN_GIVE_UP_AFTER
-from smeg.local.joining import JoinHandshake
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.view import View
-from smeg.replacing import replace
-from smeg.schedule import Schedule
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 from tests.helpers.builders import WALL, grant, secret
-from tests.local.via_token import GONE, KEYS, TOKEN
+from tests.mesh.via_token import GONE, KEYS, TOKEN
 from tests.paths.sample_members import MESH, NOBODY, everybody
 from tests.paths.udp_bench import OTHERS, OWN, Node
 

@@ -15,42 +15,42 @@ from contextlib import suppress
 
 from msgspec import Struct
 
-from actors.control import exit_check
+from actors.control.edges import exit_check
+from actors.control.edges.server import ControlServer
+from actors.control.edges.trace_check import verify_with_kernel
+from actors.control.reports.events.change_log import change_fields
+from actors.control.reports.events.journal import Event
+from actors.control.reports.metrics.families import QueueStats
+from actors.control.reports.queries import PRECHECKS, QUERIES, Query, lacks_members, must_wait_for_snapshots
+from actors.control.reports.status_cache import StatusCache
 from actors.control.stuck_actors import StuckActors
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.runtime import Runtime
-from actors.runtimes.wiring import short_name
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.interface import Runtime
+from actors.runtime.wiring import short_name
 from smeg import messages as m
-from smeg.answers.events.change_log import change_fields
-from smeg.answers.events.journal import Event
-from smeg.answers.metrics.families import QueueStats
-from smeg.answers.queries import PRECHECKS, QUERIES, Query, lacks_members, must_wait_for_snapshots
-from smeg.answers.status_cache import StatusCache
 from smeg.commands.catalogue import find
 from smeg.commands.checking import validate_arguments
 from smeg.commands.exits import EXIT_CHECK
 from smeg.commands.node import METRICS, DaemonPrivileges, MetricsText
+from smeg.commands.protocol import Command
 from smeg.commands.routes import WHY
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.config.configuration import Config
-from smeg.control_protocol import Command
-from smeg.core import Message
-from smeg.default_paths import control_socket
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import node_key
-from smeg.edges.host_setup.trace_check import verify_with_kernel
-from smeg.edges.serving.control import ControlServer
 from smeg.edges.system.own_process import own_resource_usage
 from smeg.edges.system.sd_notify import Watchdog
 from smeg.edges.system.userspace_mode import second_runtime_dir
 from smeg.errors import LocalError, Problem
-from smeg.local.devices.remote_protocol import response_to
-from smeg.local.startup import Keys
+from smeg.messages.remote_replies import response_to
+from smeg.model.membership.startup import Keys
 from smeg.problems.catalogue import is_problem
 from smeg.problems.daemon import ACTOR_STUCK
 from smeg.problems.kind import DEFAULT_REMEDY
-from smeg.schedule import Schedule
+from smeg.util.core import Message
+from smeg.util.default_paths import control_socket
+from smeg.util.schedule import Schedule
 
 REQUESTS_PER_TURN = 64
 """After this many, the actor serves its inbox and the watchdog. So a flood of requests does not make it hang."""

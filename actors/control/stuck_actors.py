@@ -10,9 +10,9 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from actors.runtimes.address import Address, CurrentMessage
-from actors.runtimes.wiring import Slot, short_name
-from smeg.schedule import Schedule
+from actors.runtime.address import Address, CurrentMessage
+from actors.runtime.wiring import Slot, short_name
+from smeg.util.schedule import Schedule
 
 CHECK_SECONDS = 15.0
 MAX_WAIT_SECONDS = 60.0

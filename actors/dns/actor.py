@@ -19,28 +19,28 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from actors.dns.forwarded_queries import ForwardedQueries
-from actors.dns.name_check import NameCheck, Probe
-from actors.dns.short_names import ShortNameManager
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.runtime import Runtime
+from actors.dns.edges.dns_server import DnsServer, ReceivedQuery
+from actors.dns.edges.forwarded_queries import ForwardedQueries
+from actors.dns.edges.name_check import NameCheck, Probe
+from actors.dns.edges.resolved import ResolvedLinks
+from actors.dns.edges.resolved_drift import DriftMonitor
+from actors.dns.edges.resolved_fallback import FIXED_IN_VERSION, FallbackMonitor
+from actors.dns.edges.short_name_service import ShortNameManager
+from actors.dns.forwarding import ToSplitDns, ToUpstream
+from actors.dns.query_routing import FromZone, OtherMember, Reply, ThisHost, route_query
+from actors.dns.responder import Responder
+from actors.dns.short_names import Assignment
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.interface import Runtime
 from smeg import messages as m
-from smeg.core import Message
-from smeg.edges.dns.resolved import ResolvedLinks
-from smeg.edges.dns.resolved_drift import DriftMonitor
-from smeg.edges.dns.resolved_fallback import FIXED_IN_VERSION, FallbackMonitor
-from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
+from smeg.dns.zone import Zone
+from smeg.dns.zone_meshes import SHORT_LABEL
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.dns_records import DnsRecord
-from smeg.names.forwarding import ToSplitDns, ToUpstream
-from smeg.names.query_routing import FromZone, OtherMember, Reply, ThisHost, route_query
-from smeg.names.responder import Responder
-from smeg.names.short_names import Assignment
-from smeg.names.zone import Zone
-from smeg.names.zone_meshes import SHORT_LABEL
 from smeg.problems.names import RESOLVED_FALLBACK
-from smeg.schedule import Schedule
+from smeg.util.core import Message
+from smeg.util.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
 """Seconds between two attempts to bind. A mesh address exists only while its interface does."""

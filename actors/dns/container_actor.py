@@ -14,26 +14,26 @@ import socket
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.runtime import Runtime
+from actors.dns.container_names import ContainerZone
+from actors.dns.edges.dns_forwarder import DnsForwarder, OnAnswer, is_conclusive, is_refused
+from actors.dns.edges.dns_server import ReceivedQuery
+from actors.dns.edges.exit_dns import ExitDnsListener, PendingQueries
+from actors.dns.forwarding import ToResolvers, ToSplitDns, ToUpstream
+from actors.dns.query_routing import Container, FromZone, Reply, route_query
+from actors.dns.responder import Responder
+from actors.dns.upstream_health import UpstreamHealth
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.interface import Runtime
 from smeg import messages as m
-from smeg.core import Message
-from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_conclusive, is_refused
+from smeg.dns.dns_messages import fresh_query, with_recursion_available
 from smeg.edges.dns.nameservers import Server, libc_servers
-from smeg.edges.serving.dns_server import ReceivedQuery
-from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries
 from smeg.errors import Problem
 from smeg.model.host_setup.firewall_openings import CONTAINER_DNS, DNS_LISTENER_PORT
-from smeg.names.container_names import ContainerZone
-from smeg.names.dns_messages import fresh_query, with_recursion_available
-from smeg.names.forwarding import ToResolvers, ToSplitDns, ToUpstream
-from smeg.names.query_routing import Container, FromZone, Reply, route_query
-from smeg.names.responder import Responder
-from smeg.names.upstream_health import UpstreamHealth
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE, CONTAINERS_NO_RESOLVER
-from smeg.rate_limits import TokenBucket, TokenBuckets
-from smeg.schedule import Schedule
+from smeg.util.core import Message
+from smeg.util.rate_limits import TokenBucket, TokenBuckets
+from smeg.util.schedule import Schedule
 
 LISTEN_RETRY_SECONDS = 2.0
 TOTAL_QUERIES_PER_SECOND = 4000.0

@@ -21,31 +21,10 @@ from ipaddress import IPv6Address
 from dns.message import Message as Query
 from msgspec import Struct
 
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.runtime import Runtime
-from smeg import messages as m
-from smeg.config.values import PUBLIC_DNS_SERVER
-from smeg.core import Message
-from smeg.documents.addresses import node_id, overlay_address
-from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import node_key
-from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_conclusive, is_refused
-from smeg.edges.dns.nameservers import PORT, Server, libc_servers
-from smeg.edges.netlink.route_lookup import look_up
-from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries, RedirectedQuery
-from smeg.edges.serving.tcp_server import Address
-from smeg.errors import LocalError, Problem
-from smeg.local.startup import Keys
-from smeg.model.devices import device_list
-from smeg.model.host_setup.firewall_openings import DNS_LISTENER_PORT
-from smeg.model.host_setup.kernel_routing import Network, Packet
-from smeg.model.membership.members import Members
-from smeg.model.mesh_facts import MeshFacts
-from smeg.names.device_names import NamesForDevices
-from smeg.names.dns_messages import fresh_query
-from smeg.names.exit_queries import HiddenMeshes, hidden_meshes
-from smeg.names.forwarding import (
+from actors.dns.device_names import NamesForDevices
+from actors.dns.edges.dns_forwarder import DnsForwarder, OnAnswer, is_conclusive, is_refused
+from actors.dns.edges.exit_dns import ExitDnsListener, PendingQueries, RedirectedQuery
+from actors.dns.forwarding import (
     ForwardedQuery,
     ToDeviceDns,
     ToExit,
@@ -54,14 +33,35 @@ from smeg.names.forwarding import (
     ToResolvers,
     ToSplitDns,
 )
-from smeg.names.query_routing import Device, ExitUser, FromZone, Reply, route_query
-from smeg.names.upstream_health import UpstreamHealth
-from smeg.names.zone import Zone
+from actors.dns.query_routing import Device, ExitUser, FromZone, Reply, route_query
+from actors.dns.upstream_health import UpstreamHealth
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.interface import Runtime
+from smeg import messages as m
+from smeg.config.values import PUBLIC_DNS_SERVER
+from smeg.dns.dns_messages import fresh_query
+from smeg.dns.exit_queries import HiddenMeshes, hidden_meshes
+from smeg.dns.zone import Zone
+from smeg.documents.addresses import node_id, overlay_address
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import node_key
+from smeg.edges.dns.nameservers import PORT, Server, libc_servers
+from smeg.edges.netlink.route_lookup import look_up
+from smeg.edges.system.tcp_server import Address
+from smeg.errors import LocalError, Problem
+from smeg.model.devices import device_list
+from smeg.model.host_setup.firewall_openings import DNS_LISTENER_PORT
+from smeg.model.host_setup.kernel_routing import Network, Packet
+from smeg.model.membership.members import Members
+from smeg.model.membership.startup import Keys
+from smeg.model.mesh_facts import MeshFacts
 from smeg.problems.exits import EXIT_DNS_UNUSABLE, EXIT_NO_RESOLVER
 from smeg.problems.names import DEVICE_DNS_UNUSABLE, PUBLIC_DNS_UNUSABLE
-from smeg.rate_limits import TokenBucket, TokenBuckets
-from smeg.replacing import replace
-from smeg.schedule import Schedule
+from smeg.util.core import Message
+from smeg.util.rate_limits import TokenBucket, TokenBuckets
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 
 LISTENER_CHECK_SECONDS = 2.0
 RATE, BURST = 2000.0, 4000.0

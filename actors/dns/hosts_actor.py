@@ -10,25 +10,25 @@ from collections.abc import Iterable
 from ipaddress import IPv4Network
 from pathlib import Path
 
-from actors.dns.name_check import NameCheck, Probe
-from actors.dns.short_names import ShortNameManager
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.runtime import Runtime
+from actors.dns.edges.hosts_file import hosts_file_at
+from actors.dns.edges.name_check import NameCheck, Probe
+from actors.dns.edges.short_name_service import ShortNameManager
+from actors.dns.edges.short_names import Network
+from actors.dns.hosts_file import writable_addresses, writable_entries
+from actors.dns.short_names import Assignment
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.interface import Runtime
 from smeg import messages as m
-from smeg.core import Message
+from smeg.dns.zone import Zone
 from smeg.edges.dns.host_resolver import HOSTS_FILE
-from smeg.edges.dns.hosts_file import hosts_file_at
 from smeg.edges.dns.local_servers import serves_dns_to_network
-from smeg.edges.dns.short_names import Network
 from smeg.edges.netlink.host_routes import RoutedIpv4
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.dns_records import DnsRecord
-from smeg.names.hosts_file import writable_addresses, writable_entries
-from smeg.names.short_names import Assignment
-from smeg.names.zone import Zone
 from smeg.problems.names import HOSTS_FILE_UNWRITABLE
-from smeg.schedule import Schedule
+from smeg.util.core import Message
+from smeg.util.schedule import Schedule
 
 FIRST_WRITE_DELAY = 10.0
 """Seconds after which the entries of a crashed daemon are removed, if no mesh has started."""

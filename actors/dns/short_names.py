@@ -1,110 +1,115 @@
-"""Decides which members get a short name (a single label, such as `web`) on this host, and saves these bindings.
+"""Decides which single-label ("short") names resolve to members, so that no name changes its meaning on this host.
 
-A label may already mean something else, so the host's resolver is asked about each one. `ShortNameOwners` decides.
+Members choose their own names, and so does whoever runs the LAN. Neither may hijack a name from the other, so the first
+owner keeps it: a member gets its short name only after the host's resolver has denied knowing it, and a name that the
+resolver knew does not go to a member later, in another network.
+
+A DNS server on this host, such as dnsmasq, may serve the hosts file to non-members with the LAN's domain appended. So
+such a host adds no new short names to that file.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from ipaddress import ip_network
-from pathlib import Path
+from collections.abc import Iterable, Mapping
+from enum import Enum, auto
 
-from actors.runtimes.base import Actor
-from smeg import messages as m
-from smeg.edges.disk.short_names_file import load_bindings, write_bindings
-from smeg.edges.dns.short_names import LabelLookups
-from smeg.errors import LocalError, Problem
-from smeg.names.short_names import Assignment, MemberName, ShortNameOwners
-from smeg.names.zone import Zone
+from msgspec import Struct
+
+from smeg.messages import ShortNameClash, ShortNameOwner
+
+FORGET_AFTER = 60.0
+"""Seconds after which the owner of a name is forgotten if no member has the name. At a start, the meshes need a moment
+to load their members."""
+RESOLVER = ""
+"""The owner of a name that the host's resolver knew."""
+LOCAL_NETWORK = "local-network"
+"""The owner of a name that appeared while this host served DNS. Every other owner is the id of a mesh."""
+_NON_MESH_OWNERS = {RESOLVER: ShortNameOwner.RESOLVER, LOCAL_NETWORK: ShortNameOwner.LOCAL_NETWORK}
 
 
-class ShortNameManager:
-    def __init__(
-        self,
-        actor: Actor,
-        zone: Zone,
-        path: Path,
-        overrules_resolver: bool,
-        is_metered: bool,
-        serves_dns: Callable[[], bool] = lambda: False,
-    ) -> None:
-        """`actor` gets `HostnameResolved` when a lookup finishes. `path` stores the bindings. `overrules_resolver`:
-        whether a short name takes precedence over the resolver's answer, as in `/etc/hosts`. `serves_dns`: whether
-        other machines may get the short names from this host."""
-        self._source = actor.kind.value
-        self._zone = zone
-        self._path = path
-        self._serves_dns = serves_dns
-        self._lookups = LabelLookups(lambda: actor.address.tell(m.HostnameResolved()), is_metered=is_metered)
+class Lookup(Enum):
+    """The answer of the host's resolver about a short name."""
+
+    FREE = auto()
+    KNOWN = auto()
+    """The name resolves to an address outside the meshes."""
+    UNCLEAR = auto()
+    """The resolver does not answer, or it answers every name alike, as a captive portal does."""
+
+
+class MemberName(Struct, frozen=True):
+    label: str
+    mesh: str
+    long: str
+    """The FQDN, such as `web.home.smeg`, which always works."""
+
+
+class Assignment(Struct, frozen=True):
+    assigned: Mapping[str, MemberName]
+    """The short names that resolve to members."""
+    clashes: tuple[ShortNameClash, ...]
+
+    def undecided(self, labels: Iterable[str]) -> frozenset[str]:
+        """The labels that are neither short names nor clashes yet."""
+        return frozenset(labels).difference(self.assigned, (clash.label for clash in self.clashes))
+
+
+class ShortNameOwners:
+    def __init__(self, remembered: Mapping[str, str], overrules_resolver: bool) -> None:
+        """`overrules_resolver`: whether a member's short name takes precedence over the resolver, as in the hosts file.
+        If not, a name with two owners would resolve to either by chance, so the member gives it up."""
+        self.remembered = dict(remembered)
+        """The owner of each short name, as it is saved: the id of a mesh, `RESOLVER`, or `LOCAL_NETWORK`."""
         self._overrules_resolver = overrules_resolver
-        self._saved_bindings, self._damage = load_bindings(path)
-        self._owners = ShortNameOwners(self._saved_bindings, overrules_resolver)
-        self._save_problem: Problem | None = None
-        self._assignment = Assignment({}, ())
-        self._assigned_stamp: tuple[int, int] | None = None
-        self.awaits_resolver = False
-        """Whether the last assignment left out a new name because its lookup is still running."""
+        self._unused_since: dict[str, float] = {}
 
-    def decide(self, now: float) -> Assignment:
-        """The assignment for the zone's current members. It is cached, and its bindings are saved when they change."""
-        if self._damage is not None:
-            self._load_again()
-        # The owners are settled when no unused name is waiting to be forgotten.
-        is_current = self._owners.is_settled and self._save_problem is None and self._lookups.is_current(now)
-        if self._assigned_stamp != self._zone.state_stamp or not is_current:
-            self._assignment = self._recompute(now)
-            self._assigned_stamp = self._zone.state_stamp
-        return self._assignment
+    @property
+    def is_settled(self) -> bool:
+        """Whether no unused name is waiting to be forgotten, so that no timer is needed."""
+        return not self._unused_since
 
-    def report(self, clashes: Iterable[m.ShortNameClash]) -> list[m.ShortNamesDecided]:
-        """The message for `status` and for the containers' DNS. Call this once the names resolve."""
-        clashes = tuple(clashes)
-        # In a clash, the label also means something else on this host. Its `owner` is the meaning that has won.
-        lost_fqdns = {clash.fqdn for clash in clashes if clash.owner is not m.ShortNameOwner.MEMBER}
-        served = {label: name.mesh for label, name in self._assignment.assigned.items() if name.long not in lost_fqdns}
-        # A clash of this node's own name is harmless. Ask the zone for that name, since it may have just changed.
-        meshes = self._zone.started.values()
-        of_others = tuple(clash for clash in clashes if not any(mesh.is_own_name(clash.label) for mesh in meshes))
-        return [m.ShortNamesDecided(self._source, of_others, self._save_problem, served)]
+    def decide(
+        self, names: Iterable[MemberName], lookups: Mapping[str, Lookup], now: float, serves_dns: bool = False
+    ) -> Assignment:
+        """Assign owners to the names. A new name that is not in `lookups` yet stays undecided. If several meshes have a
+        new name, the first gets it. `serves_dns`: whether this host serves its hosts file to other machines."""
+        names = list(names)
+        self._forget_unused(names, now)
+        assigned: dict[str, MemberName] = {}
+        clashes = []
+        for name in names:
+            lookup = lookups.get(name.label)
+            owner = self._assign_owner(name, lookup, serves_dns)
+            if owner == name.mesh:
+                assigned[name.label] = name
+            if (winner := _clash_winner(name, owner, lookup)) is not None:
+                clashes.append(ShortNameClash(name.label, name.long, owner=winner))
+        return Assignment(assigned, tuple(clashes))
 
-    def problems(self) -> list[Problem]:
-        return [self._damage.problem] if self._damage is not None else []
+    def _assign_owner(self, name: MemberName, lookup: Lookup | None, serves_dns: bool) -> str | None:
+        """Record the owner of a short name if it can be decided now. Returns the owner, if there is one."""
+        is_new = name.label not in self.remembered
+        if lookup is Lookup.KNOWN and (is_new or not self._overrules_resolver):
+            self.remembered[name.label] = RESOLVER
+        elif serves_dns and is_new:
+            self.remembered[name.label] = LOCAL_NETWORK
+        elif lookup is Lookup.FREE and is_new:
+            self.remembered[name.label] = name.mesh
+        return self.remembered.get(name.label)
 
-    def close(self) -> None:
-        self._lookups.close()
+    def _forget_unused(self, names: list[MemberName], now: float) -> None:
+        """An owner is in use while its mesh has a member of that name, or, if it is no mesh, while any mesh has."""
+        used = {name.label for name in names if self.remembered.get(name.label) in (name.mesh, RESOLVER, LOCAL_NETWORK)}
+        self._unused_since = {label: self._unused_since.get(label, now) for label in self.remembered.keys() - used}
+        for label, since in list(self._unused_since.items()):
+            if now - since >= FORGET_AFTER:
+                del self.remembered[label], self._unused_since[label]
 
-    def _load_again(self) -> None:
-        """If the file has become readable, its bindings win over those that were made meanwhile."""
-        self._saved_bindings, self._damage = load_bindings(self._path)
-        if self._damage is None:
-            self._owners = ShortNameOwners(self._owners.remembered | self._saved_bindings, self._overrules_resolver)
-            self._assigned_stamp = None
 
-    def _recompute(self, now: float) -> Assignment:
-        zone = self._zone
-        apex = ".".join(zone.apex)
-        ids = zone.mesh_ids_by_label()
-        entries = list(zone.host_entries())
-        mesh_networks = zone.zones_by_network()
-        names = [MemberName(label, ids[mesh], f"{label}.{mesh}.{apex}") for label, mesh, _ in entries]
-        labels = {name.label for name in names}
-        # It is no conflict if the resolver returns the same address as the mesh, as for an office's printer.
-        host_addresses = {ip_network(addresses[0]) for _, _, addresses in entries if addresses[0].version == 4}
-        lookups = self._lookups.refresh(labels, [*mesh_networks, *host_addresses], now)
-        new_labels = labels - self._owners.remembered.keys()
-        # Whether this host serves DNS matters only for new labels, so it is not checked otherwise.
-        assignment = self._owners.decide(names, lookups, now, serves_dns=bool(new_labels) and self._serves_dns())
-        self.awaits_resolver = bool(labels - lookups.keys() - self._owners.remembered.keys())
-        self._save()
-        return assignment
-
-    def _save(self) -> None:
-        bindings = self._owners.remembered
-        try:
-            # A damaged file stays, so that every start reports it until the user has dealt with it.
-            if bindings != self._saved_bindings and self._damage is None:
-                write_bindings(self._path, bindings)
-                self._saved_bindings = dict(bindings)
-            self._save_problem = None
-        except LocalError as error:
-            self._save_problem = error.problem
+def _clash_winner(name: MemberName, owner: str | None, lookup: Lookup | None) -> ShortNameOwner | None:
+    """The winner of a contested name: `UNDECIDED` while the resolver's reply is unclear, None without a clash."""
+    if owner is None:
+        return ShortNameOwner.UNDECIDED if lookup is Lookup.UNCLEAR else None
+    if owner == name.mesh:
+        return ShortNameOwner.MEMBER if lookup is Lookup.KNOWN else None
+    return _NON_MESH_OWNERS.get(owner, ShortNameOwner.OTHER_MESH)

@@ -13,32 +13,32 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
-from actors.gossip.catch_ups import FlushBarriers
-from actors.gossip.heartbeats import UdpHeartbeats
-from actors.gossip.io import SYSTEM_IO, GossipIo
-from actors.gossip.link_monitor import LinkMonitor
-from actors.gossip.outbox import Outbox
-from actors.gossip.own_addresses import OwnAddresses
-from actors.gossip.peer_search import PeerSearch
-from actors.gossip.send_queue import SendQueue
-from actors.gossip.violations import Violations
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.runtime import Runtime
+from actors.gossip.edges import events
+from actors.gossip.edges.base_transport import BaseTransport, Inbound
+from actors.gossip.edges.catch_ups import FlushBarriers
+from actors.gossip.edges.connections import TIMER_SLACK
+from actors.gossip.edges.heartbeats import UdpHeartbeats
+from actors.gossip.edges.limits import Limits
+from actors.gossip.edges.link_monitor import LinkMonitor
+from actors.gossip.edges.outbox import Outbox
+from actors.gossip.edges.own_addresses import OwnAddresses
+from actors.gossip.edges.peer_search import PeerSearch
+from actors.gossip.edges.send_queue import SendQueue
+from actors.gossip.edges.system import SYSTEM_IO, GossipIo
+from actors.gossip.edges.udp_heartbeats import HeartbeatChannel
+from actors.gossip.edges.violations import Violations
+from actors.gossip.suspend_and_roaming import SuspendAndRoamingDetector
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.interface import Runtime
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.keys import node_key, x25519_public
-from smeg.edges.gossip import events
-from smeg.edges.gossip.base_transport import BaseTransport, Inbound
-from smeg.edges.gossip.connections import TIMER_SLACK
-from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.udp_heartbeats import HeartbeatChannel
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.local.connectivity.suspend_and_roaming import SuspendAndRoamingDetector
-from smeg.local.startup import Keys
-from smeg.membership.address_book import AddressBook
-from smeg.replacing import replace
-from smeg.schedule import Schedule
+from smeg.model.membership.startup import Keys
+from smeg.paths.address_book import AddressBook
+from smeg.util.core import Message
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 
 REPORT_INTERVAL = 2.0
 QUIET_REPORT_INTERVAL = 10.0

@@ -3,16 +3,16 @@
 from functools import partial
 
 from actors.node.reloading import ReloadHandler
+from actors.root_helper.protected_files import read_accepted_domains, save_accepted_domains
 from smeg import messages as m
 from smeg.commands.names import ChangedDomain
 from smeg.config.accepted_domains import after_accepting, after_declining
 from smeg.config.configuration import Config
 from smeg.config.reloading import compare
-from smeg.core import Message
-from smeg.edges.as_root.protected_files import read_accepted_domains, save_accepted_domains
 from smeg.edges.disk.accepted_names import empty_if_damaged
 from smeg.edges.disk.state_files import ACCEPTED_NAMES
 from smeg.errors import LocalError
+from smeg.util.core import Message
 
 
 def accept_domain(reloading: ReloadHandler, request_id: int, domain: str, mesh: str, now: float) -> list[Message]:

@@ -7,11 +7,11 @@ from collections.abc import Iterable
 from actors.node.environment import ActorOnDemand
 from actors.node.factory import ActorFactory
 from actors.node.supervision import Supervisor
-from actors.runtimes.address import ActorKind
+from actors.runtime.address import ActorKind
 from smeg import messages as m
-from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.replacing import replace
+from smeg.util.core import Message
+from smeg.util.replacing import replace
 
 _SLOT = (ActorKind.NOTIFY, "")
 _INTERRUPTED = Problem("interrupted", "the actor for alerts has stopped or is restarting", "try again in a moment")

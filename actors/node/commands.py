@@ -16,7 +16,7 @@ from actors.node.mesh_entry import MeshProgress
 from actors.node.meshes import Meshes
 from actors.node.reloading import ReloadHandler
 from actors.node.supervision import Supervisor
-from actors.runtimes.address import ActorKind
+from actors.runtime.address import ActorKind
 from smeg import messages as m
 from smeg.commands import names
 from smeg.commands.admins import ROOT_EXPORTED
@@ -30,11 +30,11 @@ from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackupWrittenRequ
 from smeg.commands.rules import RULES_APPLY, ApplyRulesRequest
 from smeg.commands.values import InAnyMesh, InMesh, NoArguments
 from smeg.config.accepted_domains import mesh_zones, parse_domain
-from smeg.core import Message
 from smeg.documents.tokens import read_token
 from smeg.edges.device_host import read_peer_host, without_lan
 from smeg.errors import LocalError, Problem
-from smeg.replacing import replace
+from smeg.util.core import Message
+from smeg.util.replacing import replace
 
 _NO_STORE = Problem("interrupted", "the state folder cannot be used at the moment", "see `smeg-cli status`")
 _ACTORS_OF_MESH = {"mesh": ActorKind.MESH, "membership": ActorKind.MEMBERSHIP, "paths": ActorKind.PATHS}

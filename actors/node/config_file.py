@@ -6,20 +6,20 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
+from actors.host.edges.exit_setting import with_configured_exceptions
 from actors.node import node_name
 from actors.node.overrides import with_overrides
 from smeg.config.configuration import Config
 from smeg.config.userspace import check_userspace, ineffective_keys
 from smeg.config.variables import misspelt_variable_warnings
-from smeg.edges.as_root.obstacles import refuse_exposed_files
 from smeg.edges.disk.restored_name import load_restored_name
 from smeg.edges.disk.volumes import state_folder
-from smeg.edges.host_setup.exit_setting import with_configured_exceptions
+from smeg.edges.privilege_obstacles import refuse_exposed_files
 from smeg.edges.system.config_source import ConfigSource, ConfigText, config_source
 from smeg.edges.system.daemon_user import belongs_to_daemon
 from smeg.edges.underlay.proxy_password import password_damage
 from smeg.errors import LocalError
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 def read_config(path: Path | None, state_dir: Path | None = None, environ: Mapping[str, str] = os.environ) -> Config:
@@ -89,7 +89,7 @@ class ConfigFile:
         """Validate the file, and return warnings about valid but doubtful settings. Raises `LocalError`."""
         # Imported late, because a running daemon needs neither module.
         from smeg.config.lint import lint
-        from smeg.edges.serving.known_meshes import known_meshes
+        from smeg.edges.known_meshes import known_meshes
 
         found = self.source.read()
         config = self.source.parse(found)

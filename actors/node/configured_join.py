@@ -12,17 +12,17 @@ from __future__ import annotations
 from actors.node.factory import ActorFactory
 from actors.node.mesh_entry import MeshEntry, MeshProgress
 from actors.node.meshes import Meshes
-from actors.runtimes.runtime import Runtime
-from smeg.backoff import Backoff
+from actors.root_helper.protected_files import read_configured_token
+from actors.runtime.interface import Runtime
 from smeg.config.configuration import Config
 from smeg.config.variables import TOKEN_VARIABLE
 from smeg.documents.pasted_tokens import without_comments
 from smeg.documents.tokens import Token, read_token
-from smeg.edges.as_root.protected_files import read_configured_token
 from smeg.errors import LocalError, Problem
 from smeg.problems.members import AUTO_JOIN_DISABLED, NOT_JOINED
-from smeg.schedule import Schedule
-from smeg.text_decoding import decode
+from smeg.util.backoff import Backoff
+from smeg.util.schedule import Schedule
+from smeg.util.text_decoding import decode
 
 READ_INTERVAL_SECONDS = 1.0
 MEMBER_READ_INTERVAL_SECONDS = 60.0

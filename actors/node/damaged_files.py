@@ -10,14 +10,14 @@ from collections.abc import Collection
 
 from actors.node.reloading import ReloadHandler
 from actors.node.supervision import Supervisor
-from actors.runtimes.address import ActorKind
-from actors.store import RETRY_INTERVAL
+from actors.runtime.address import ActorKind
+from actors.store.actor import RETRY_INTERVAL
 from smeg import messages as m
-from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.model.storage.damage import StateDamage
 from smeg.problems.daemon import MESH_DAMAGED
-from smeg.schedule import Schedule
+from smeg.util.core import Message
+from smeg.util.schedule import Schedule
 
 NODE_KEYS_REGAINED = Problem("node-keys-regained", "this node's keys can be read again", "start smeg-node again")
 """The reason for an exit after which `actors/program.py` starts the daemon again."""

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from actors.node.environment import ActorForDevices
 from actors.node.factory import ActorFactory
 from actors.node.supervision import Supervisor
-from actors.runtimes.address import ActorKind
+from actors.runtime.address import ActorKind
 from smeg import messages as m
 from smeg.config.userspace import needs_kernel
-from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.problems.names import DEVICE_DNS_UNUSABLE
+from smeg.util.core import Message
 
 
 class DeviceSupport:

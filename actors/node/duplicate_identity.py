@@ -8,19 +8,19 @@ with a configured token and without admin keys moves its state aside and exits.
 
 from __future__ import annotations
 
+from actors.mesh.identity.duplicate_identity import DuplicateDetector, Pause
 from actors.node.configured_join import ConfiguredJoin
 from actors.node.mesh_entry import MeshPhase
 from actors.node.meshes import Meshes
 from actors.node.supervision import Supervisor
-from actors.runtimes.address import ActorKind
-from actors.runtimes.runtime import Runtime
+from actors.runtime.address import ActorKind
+from actors.runtime.interface import Runtime
 from smeg import messages as m
-from smeg.core import Message
 from smeg.errors import Problem, RemoteError
-from smeg.local.identity.duplicate_identity import DuplicateDetector, Pause
-from smeg.local.startup import Keys
+from smeg.model.membership.startup import Keys
 from smeg.problems.members import DUPLICATE_IDENTITY
-from smeg.schedule import Schedule
+from smeg.util.core import Message
+from smeg.util.schedule import Schedule
 
 NEW_MEMBER_AFTER = 60.0
 """Seconds for which the duplicate must keep answering before this daemon becomes a new member."""

@@ -10,20 +10,20 @@ from ipaddress import IPv4Network
 
 from msgspec import Struct, field
 
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.store import Disk
-from actors.wireguard_device import WireGuardDeviceActor
+from actors.paths.ml_kem import INSTALLED, MlKem
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.store.actor import Disk
+from actors.wireguard_device.actor import WireGuardDeviceActor
+from actors.wireguard_device.interface import OpenBackend
+from actors.wireguard_device.underlay import Underlay
 from smeg.config.configuration import Config
+from smeg.crdt.document_store import DocumentStore
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk.configured_token import NoRejoinMarkers
-from smeg.gossip_versions import VERSION
-from smeg.interface.interface import OpenBackend
-from smeg.interface.underlay import Underlay
-from smeg.local.startup import Keys
-from smeg.membership.document_store import DocumentStore
-from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
-from smeg.relaying.port import WireGuardPort
+from smeg.model.membership.startup import Keys
+from smeg.model.tunnels.port import WireGuardPort
+from smeg.wire.versions import VERSION
 
 MakeIoActor = Callable[[Keys], Actor]
 

@@ -1,14 +1,14 @@
 """Ends the runtime override `smeg-cli exit off` when its time is over, or when the key `exitUse` has changed."""
 
 from actors.node.reloading import ReloadHandler
-from smeg.argument_limits import LONGEST_PAUSE
+from smeg.commands.argument_limits import LONGEST_PAUSE
 from smeg.config.configuration import Config
-from smeg.core import Message
 from smeg.edges.disk.exit_override import write_exit_override
 from smeg.edges.disk.state_files import EXIT
 from smeg.errors import LocalError
-from smeg.replacing import replace
-from smeg.schedule import Schedule
+from smeg.util.core import Message
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 
 
 def end_exit_pause(reloading: ReloadHandler, schedule: Schedule) -> list[Message]:

@@ -9,16 +9,16 @@ from __future__ import annotations
 
 import os
 
+from actors.host.edges.exit_setting import read_exceptions
 from smeg.commands.exits import AdvertiseExitRequest, PauseExitRequest, UseExitRequest
 from smeg.config.command_keys import ANY_EXIT, NO_EXIT
 from smeg.config.configuration import Config
 from smeg.edges.disk.state_files import EXIT
-from smeg.edges.host_setup.exit_setting import read_exceptions
 from smeg.errors import Problem, set_in_configuration_error
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.route_policy import matches_exit
 from smeg.problems.exits import EXIT_EXCEPTION_REFUSED, EXIT_TURNED_OFF
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:

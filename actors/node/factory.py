@@ -4,36 +4,36 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from actors.heartbeat import HeartbeatActor
-from actors.membership import MembershipActor
-from actors.mesh import MeshActor
+from actors.heartbeat.actor import HeartbeatActor
+from actors.heartbeat.core import Heartbeat
+from actors.heartbeat.detection import DetectionConfig
+from actors.membership.actor import MembershipActor
+from actors.membership.core import Membership
+from actors.membership.recovery import Recovery
+from actors.mesh.actor import MeshActor
+from actors.mesh.core import Mesh
 from actors.node.environment import ActorEnvironment
-from actors.paths import PathsActor
-from actors.relay import RelayActor
-from actors.routing_table import RoutingTableActor
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.runtime import Runtime
-from actors.store import StoreActor
-from actors.wireguard_device import InterfaceSettings, WireGuardDeviceActor
+from actors.paths.actor import PathsActor
+from actors.paths.core import Paths
+from actors.relay.actor import RelayActor
+from actors.relay.core import Relay
+from actors.routing_table.actor import RoutingTableActor
+from actors.routing_table.core import RoutingTable
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.interface import Runtime
+from actors.store.actor import StoreActor
+from actors.wireguard_device.actor import InterfaceSettings, WireGuardDeviceActor
 from smeg import messages as m
 from smeg.config.configuration import Config
 from smeg.config.values import HostPort
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, node_key, x25519_public
 from smeg.documents.tokens import Token
-from smeg.liveness.core import Heartbeat
-from smeg.liveness.detection import DetectionConfig
-from smeg.local.core import Mesh
-from smeg.local.startup import Keys, Origin
-from smeg.membership.core import Membership
-from smeg.membership.recovery import Recovery
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting, lan_addresses
+from smeg.model.membership.startup import Keys, Origin
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import InterfaceSpec
-from smeg.paths.agreements.core import Paths
-from smeg.relaying.core import Relay
-from smeg.routing.core import RoutingTable
 
 
 class ActorFactory:

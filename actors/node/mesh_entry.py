@@ -12,13 +12,13 @@ from enum import Enum, auto
 from msgspec import Struct, field
 
 from actors.node.supervision import MAX_PENDING_REQUESTS
-from actors.runtimes.wiring import MESH_ACTORS, Slot
+from actors.runtime.wiring import MESH_ACTORS, Slot
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.tokens import Token
 from smeg.errors import Problem
-from smeg.local.startup import Origin
+from smeg.model.membership.startup import Origin
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
+from smeg.util.core import Message
 
 
 class MeshProgress(Enum):

@@ -10,31 +10,31 @@ from __future__ import annotations
 
 from math import inf
 
+from actors.control.reports.shared.lookup import find_mesh
+from actors.mesh import mesh_creation
 from actors.node.factory import ActorFactory
 from actors.node.mesh_entry import MeshEntry, MeshEvent, MeshPhase, MeshProgress
 from actors.node.node_problems import NodeProblems
 from actors.node.supervision import DAY, STOP_TIMEOUT, Supervisor
-from actors.runtimes.address import ActorKind
-from actors.runtimes.runtime import Runtime
-from actors.runtimes.wiring import ActorRegistry, Slot
+from actors.runtime.address import ActorKind
+from actors.runtime.interface import Runtime
+from actors.runtime.wiring import ActorRegistry, Slot
 from smeg import messages as m
-from smeg.answers.shared.lookup import find_mesh
 from smeg.commands.meshes import JoinedMesh, LeftMesh
 from smeg.commands.values import MeshName
-from smeg.core import Message
-from smeg.dns_labels import label_or_text
 from smeg.documents.keys import new_secret
 from smeg.documents.tokens import Token
 from smeg.errors import LocalError, Problem
-from smeg.interface.interface_names import interface_name
-from smeg.local import mesh_creation
-from smeg.local.startup import Keys
 from smeg.model.addressing.ipv4 import derived_network
+from smeg.model.membership.startup import Keys
 from smeg.model.storage.damage import StateDamage
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
+from smeg.model.tunnels.interface_names import interface_name
 from smeg.problems.members import ADMIN_KEYS_LEFT_BEHIND
-from smeg.replacing import replace
-from smeg.schedule import Schedule
+from smeg.util.core import Message
+from smeg.util.dns_labels import label_or_text
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 
 _NO_INTERFACE = ""
 _NO_PORT = 0

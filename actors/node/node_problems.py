@@ -3,7 +3,7 @@
 from math import inf
 
 from smeg.errors import Problem
-from smeg.schedule import Schedule
+from smeg.util.schedule import Schedule
 
 MAX_PROBLEMS = 20
 

@@ -12,21 +12,21 @@ from hashlib import blake2b
 from importlib import import_module
 from ipaddress import ip_address
 
-from actors.host import HostActor
+from actors.acl.actor import RulesActor
+from actors.host.actor import HostActor
+from actors.host.plan import host_settings
 from actors.node.environment import ActorForDevices, ActorOnDemand, OptionalActor, ResolvedFallbackActor
-from actors.prober import ProberActor
-from actors.rules import RulesActor
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.runtime import Runtime
+from actors.prober.actor import ProberActor
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.interface import Runtime
+from smeg.acl.in_memory import DryRunRulesTable
 from smeg.config.configuration import Config
 from smeg.documents.keys import node_key
 from smeg.edges.disk import short_names_file, state_files
 from smeg.edges.system.late_imports import late_imports
-from smeg.host.dry_run import DryRunRulesTable
-from smeg.host.plan import host_settings
-from smeg.local.startup import Keys
 from smeg.model.addressing.ipv4 import mapped
+from smeg.model.membership.startup import Keys
 
 
 def optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
@@ -35,7 +35,7 @@ def optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
         if config.routes.uses_exit or config.exit.paused_until:
             # These are needed when the exit node fails, and by then an upgrade may have replaced their files.
             import_module("smeg.edges.dns.direct_lookups")
-            import_module("smeg.edges.underlay.exit_probe")
+            import_module("actors.control.edges.exit_probe")
         return _enabled_actors(config, runtime)
 
 
@@ -49,7 +49,7 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
     actors[ActorKind.PROBER] = ActorOnDemand(lambda _: ProberActor(runtime, *probed), probed, is_in_use=is_in_use)
 
     if config.port_mapping:
-        from actors.port_mapping import PortMappingActor
+        from actors.port_mapping.actor import PortMappingActor
 
         actors[ActorKind.PORT_MAPPING] = OptionalActor(lambda keys: PortMappingActor(runtime, _mapping_nonce(keys)))
 
@@ -58,7 +58,7 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
         actors[ActorKind.DNS] = _dns_actor(runtime, config, upstream)
 
     if config.metrics_listen:
-        from actors.metrics import MetricsActor
+        from actors.metrics.actor import MetricsActor
 
         (endpoint,) = config.metrics_listen
         metrics = (ip_address(endpoint.host), endpoint.port or 0)
@@ -81,7 +81,7 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
 
     table_type = None if config.has_interfaces else DryRunRulesTable
     if config.backend == "netstack":
-        from actors.userspace import UserspaceActor
+        from actors.userspace.actor import UserspaceActor
         from smeg.edges.netstack.stacks import NetstackRules
 
         table_type = NetstackRules
@@ -96,7 +96,7 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
 def _notify_actor(runtime: Runtime, config: Config) -> OptionalActor:
     def make(keys: Keys) -> Actor:
         with late_imports():
-            from actors.notify import NotifyActor, perform_in_thread
+            from actors.alerts.actor import NotifyActor, perform_in_thread
             from smeg.edges.disk.alerts_file import AlertsFiles
         files = AlertsFiles(config.state_dir)
         return NotifyActor(runtime, node_key(keys.identity), config, files, partial(perform_in_thread, config))
@@ -130,10 +130,10 @@ def _dns_actor(runtime: Runtime, config: Config, upstream: tuple[tuple[str, int]
 
 def _hosts_actor(runtime: Runtime, config: Config) -> OptionalActor:
     """The actor that writes the hosts file: always with `hostsFile`, otherwise as the fallback for systemd-resolved."""
+    from actors.dns.edges import resolved
+    from actors.dns.edges.hosts_file import has_own_lines
     from actors.dns.hosts_actor import HostsActor
-    from smeg.edges.dns import resolved
     from smeg.edges.dns.host_resolver import HOSTS_FILE
-    from smeg.edges.dns.hosts_file import has_own_lines
 
     hosts = (config.state_dir / short_names_file.FILE, config.hosts_file or HOSTS_FILE, config.dns_zone, config.metered)
     make = partial(HostsActor, runtime, *hosts)

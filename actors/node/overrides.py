@@ -9,20 +9,20 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from actors.host.edges.exit_setting import with_exit_override
 from actors.node import exit_overrides, node_name, shares
+from actors.root_helper.protected_files import with_accepted_domains
 from smeg.commands.declaration import A, Command, R
 from smeg.commands.exits import EXIT_OFFER, EXIT_PAUSE, EXIT_USE
 from smeg.commands.node import RENAME
 from smeg.commands.shares import IPV4, SHARE, UNSHARE
 from smeg.commands.values import Changed
 from smeg.config.configuration import Config
-from smeg.edges.as_root.protected_files import with_accepted_domains
 from smeg.edges.disk.exit_override import write_exit_override
 from smeg.edges.disk.restored_name import remove_restored_name
 from smeg.edges.disk.shares_file import load_shares, write_shares_file
 from smeg.edges.disk.state_files import EXIT, RENAMED, RESTORED_NAME, SHARES
-from smeg.edges.host_setup.exit_setting import with_exit_override
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 Handler = Callable[[Config, A, int], tuple[Config, R]]
 """Maps the configuration, validated arguments and Unix time to a new configuration and a reply. Raises `LocalError`."""

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from itertools import product
 
-from actors.runtimes.address import ActorKind
-from actors.runtimes.runtime import Runtime
-from actors.runtimes.wiring import NAME_SERVICES, Slot, short_name
+from actors.runtime.address import ActorKind
+from actors.runtime.interface import Runtime
+from actors.runtime.wiring import NAME_SERVICES, Slot, short_name
 from smeg import messages as m
-from smeg.schedule import Schedule
+from smeg.util.schedule import Schedule
 
 READY_TIMEOUT = 10.0
 """Seconds after the start of the meshes at which the daemon reports readiness anyway, so that the boot goes on."""

@@ -9,26 +9,26 @@
 
 from __future__ import annotations
 
+from actors.host.plan import host_settings
 from actors.node.environment import ActorEnvironment
 from actors.node.factory import ActorFactory
 from actors.node.meshes import Meshes
 from actors.node.node_problems import NodeProblems
 from actors.node.overrides import run_override, save_overrides
 from actors.node.supervision import Supervisor
-from actors.runtimes.address import ActorKind
-from actors.runtimes.runtime import Runtime
+from actors.runtime.address import ActorKind
+from actors.runtime.interface import Runtime
 from smeg import messages as m
 from smeg.commands.catalogue import find
 from smeg.commands.exits import EXIT_USE
 from smeg.commands.node import Reloaded
 from smeg.config.configuration import Config
 from smeg.config.reloading import Change, compare
-from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.host.plan import host_settings
 from smeg.model.per_mesh_config import unmatched_keys
 from smeg.problems.daemon import RELOAD_FAILED
-from smeg.replacing import replace
+from smeg.util.core import Message
+from smeg.util.replacing import replace
 
 _HOST_ACTOR = (ActorKind.HOST, "")  # A daemon-wide actor has an empty mesh id.
 _NOT_SET_UP = Problem(

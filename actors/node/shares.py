@@ -10,7 +10,7 @@ from smeg.commands.shares import Ipv4Request, ShareRequest, SubnetArguments
 from smeg.config.configuration import Config
 from smeg.errors import set_in_configuration_error
 from smeg.model.routes.local_shares import read_network
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 def share(config: Config, arguments: ShareRequest, wall: int) -> Config:

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from actors.node.meshes import Meshes
 from actors.node.supervision import Supervisor
-from actors.runtimes.address import ActorKind
-from actors.runtimes.wiring import Slot
+from actors.runtime.address import ActorKind
+from actors.runtime.wiring import Slot
 from smeg import messages as m
 from smeg.errors import Problem
 

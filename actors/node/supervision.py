@@ -11,16 +11,16 @@ from collections.abc import Collection, Iterable
 
 from msgspec import Struct, field
 
-from actors.runtimes.address import Address
-from actors.runtimes.base import Actor
-from actors.runtimes.runtime import Runtime
-from actors.runtimes.wiring import Slot, short_name
+from actors.runtime.address import Address
+from actors.runtime.base import Actor
+from actors.runtime.interface import Runtime
+from actors.runtime.wiring import Slot, short_name
 from smeg import messages as m
-from smeg.backoff import Backoff
-from smeg.core import Message
 from smeg.errors import Problem
 from smeg.problems.daemon import ACTOR_DOWN
-from smeg.schedule import Schedule
+from smeg.util.backoff import Backoff
+from smeg.util.core import Message
+from smeg.util.schedule import Schedule
 
 DAY = 86400.0
 STOP_TIMEOUT = 8.0

@@ -14,7 +14,7 @@ from typing import Any
 import zmq
 
 from scenarios.real.reactor import Reactor
-from smeg.control_protocol import Command, decode_reply, encode_request
+from smeg.commands.protocol import Command, decode_reply, encode_request
 from smeg.errors import Problem, RemoteError
 
 Reply = Mapping[str, Any] | Problem

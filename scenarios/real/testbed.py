@@ -34,7 +34,7 @@ from scenarios.script.model import Begins, Group, Script
 from scenarios.script.verb import Command
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 MAX_HOSTS = 64
 DEFAULT_HOSTS = 12

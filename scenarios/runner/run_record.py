@@ -17,7 +17,7 @@ from scenarios.script.model import MAX_NODES, MIN_NODES, Script
 from scenarios.script.reading import parse
 from smeg import __version__
 from smeg.errors import LocalError
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 FORMAT_VERSION = 2
 MAX_RECORD_BYTES = 256 * 1024 * 1024

@@ -26,7 +26,7 @@ from scenarios.script.mesh_actions import FOUNDER
 from scenarios.script.model import Event, Expectation, Script, When
 from scenarios.script.verb import LastingFault
 from smeg.errors import LocalError
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 STEP = 0.1
 """Seconds between two polls of the checks under `after` and `eventually`."""

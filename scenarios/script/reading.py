@@ -34,8 +34,8 @@ from scenarios.script.values import LABEL, Seconds, Sides, ValueType, nearest_na
 from smeg.config.yaml_nodes import describe_node, line_of, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_with_diagnostics
 from smeg.errors import LocalError
-from smeg.replacing import replace
-from smeg.text_decoding import decode
+from smeg.util.replacing import replace
+from smeg.util.text_decoding import decode
 
 MAX_TEXT = 64 * 1024
 """Characters of a script."""

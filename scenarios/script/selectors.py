@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 from typing import NewType
 
-from smeg.notation import short_repr, single_spaced
+from smeg.util.notation import short_repr, single_spaced
 
 
 @dataclass(frozen=True, slots=True)

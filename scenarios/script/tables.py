@@ -11,8 +11,8 @@ from typing import Annotated, Any, Literal, get_args, get_origin, get_type_hints
 
 from scenarios.script.model import REST, Begins, GroupSize
 from scenarios.script.values import KINDS, Count, Seconds, ValueType, count, one_of, share
-from smeg.replacing import replace
-from smeg.text_decoding import encoding_problem
+from smeg.util.replacing import replace
+from smeg.util.text_decoding import encoding_problem
 
 TOP_LEVEL_KEYS = ("name", "about", "nodes", "hosts", "meshes", "bridges", "settings", "timeline", "expect", "lasts")
 EVENT_KEYS = ("at", "after", "wait", "as")

@@ -14,8 +14,8 @@ from math import ceil
 from typing import Annotated, Any, NewType, get_args
 
 from scenarios.script.selectors import FORMS, Selection, read_selector
-from smeg import notation
-from smeg.notation import short_repr
+from smeg.util import notation
+from smeg.util.notation import short_repr
 
 Seconds = NewType("Seconds", float)
 Share = NewType("Share", float)

@@ -16,7 +16,7 @@ from scenarios.script.model import DEFAULT_RUN_ON, Event, Expectation, Group, Gr
 from scenarios.script.selectors import Selection, Selector
 from scenarios.script.tables import FieldSpec, fields_of
 from scenarios.script.values import Factor, Offset, Seconds, Share, Sides
-from smeg.notation import duration_text as duration
+from smeg.util.notation import duration_text as duration
 
 WIDTH = 120
 

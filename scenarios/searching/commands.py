@@ -23,7 +23,7 @@ from scenarios.searching.shrinking import Shrinker, header_comment
 from scenarios.searching.soaking import STATE_FILE, SoakLimits, SoakState, load, soak
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.errors import LocalError
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 class BoundedFloat(click.FloatRange):

@@ -17,7 +17,7 @@ from scenarios.script.values import Seconds, Share
 from scenarios.script.writing import write
 from scenarios.searching.random_faults import FaultGenerator
 from scenarios.searching.random_traffic import TrafficScript
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 RECOVERY_EVENT = "mended"
 WITH_PACKET_CHECKS = 0.5

@@ -15,7 +15,7 @@ from typing import Any
 
 from scenarios.script.model import Group, Script
 from scenarios.script.values import RegionName, Seconds, Share
-from smeg.paths.evidence.endpoint_search import LONG_TIMEOUT
+from smeg.paths.endpoint_search import LONG_TIMEOUT
 
 LONGEST_OUTAGE = 12.0
 """Seconds after one fault within which traffic has to flow again, on fast links."""

@@ -15,7 +15,7 @@ from scenarios.script.model import MIN_NODES, Event, Script, When, group_of
 from scenarios.script.names import references
 from scenarios.script.selectors import EVERYONE, Named
 from scenarios.script.values import Seconds
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 def only_checks(script: Script, kinds: Collection[str], lines: Collection[int] = ()) -> Script:

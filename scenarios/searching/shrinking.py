@@ -18,7 +18,7 @@ from scenarios.script.writing import write
 from scenarios.searching import reductions as r
 from scenarios.searching.attempt import IMPOSSIBLE_EVENT, Outcome
 from smeg.errors import LocalError
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 OTHER_SEEDS = 8
 """The number of further seeds to try with fewer hosts, because another size changes all random choices."""

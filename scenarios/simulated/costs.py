@@ -15,7 +15,7 @@ The model omits process startup, signatures, and all work that grows with the si
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.core import Message
+from smeg.util.core import Message
 
 DISPATCH = 0.055e-3
 """Delivering any message to an actor, including a `Tick`."""

@@ -9,27 +9,27 @@ from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 from typing import Protocol
 
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.runtime import Runtime
-from actors.wireguard_device import WireGuardDeviceActor
+from actors.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
+from actors.prober.service_monitor import ServiceMonitor
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.interface import Runtime
+from actors.wireguard_device.actor import WireGuardDeviceActor
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
+from smeg.model.routes.problems import NO_TARGET_ANSWERS
 from smeg.model.storage.damage import StateDamage
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
-from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
-from smeg.relaying.local_addresses import LocalAddresses
-from smeg.relaying.port import OffloadResult, Outgoing, WireGuardPort
-from smeg.replacing import replace
-from smeg.routing.problems import NO_TARGET_ANSWERS
-from smeg.routing.service_monitor import ServiceMonitor
-from smeg.schedule import Schedule
+from smeg.model.tunnels.local_addresses import LocalAddresses
+from smeg.model.tunnels.port import OffloadResult, Outgoing, WireGuardPort
+from smeg.util.core import Message
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 
 
 class Listener(Protocol):
@@ -58,7 +58,7 @@ class Console(Actor):
 
 
 class MemoryDisk:
-    """An in-memory `actors.store.Disk` that survives a crash of its host. It can be full or corrupt."""
+    """An in-memory `actors.store.actor.Disk` that survives a crash of its host. It can be full or corrupt."""
 
     def __init__(self, identity: Secret, curve: Secret) -> None:
         self._identity = identity
@@ -177,7 +177,7 @@ class ProbeResult:
 
 @dataclass(slots=True)
 class _InstantProbe:
-    """A `smeg.routing.service_monitor.Probe` that is over at once."""
+    """A `actors.prober.service_monitor.Probe` that is over at once."""
 
     fault: str
 
@@ -220,7 +220,7 @@ class Prober(Actor):
 
 
 class NullPort:
-    """A `smeg.relaying.port.WireGuardPort` that receives nothing and discards what is sent."""
+    """A `smeg.model.tunnels.port.WireGuardPort` that receives nothing and discards what is sent."""
 
     is_usable = True
     descriptors: tuple[int, ...] = ()
@@ -259,7 +259,7 @@ class NullPort:
 
 
 class LiteralUnderlay:
-    """A no-op `smeg.interface.underlay.Underlay`. All endpoints are IP literals, so nothing is resolved."""
+    """A no-op `actors.wireguard_device.underlay.Underlay`. All endpoints are IP literals, so nothing is resolved."""
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         return endpoints
@@ -321,7 +321,7 @@ class NullDevice(WireGuardDeviceActor):
 
 
 class SimulatedMlKem:
-    """A deterministic, insecure fake with the interface and sizes of `smeg.paths.agreements.ml_kem.MlKem`. OpenSSL uses
+    """A deterministic, insecure fake with the interface and sizes of `actors.paths.ml_kem.MlKem`. OpenSSL uses
     its own random numbers, so with the real one, equal seeds would give different runs."""
 
     def __init__(self, entropy: Entropy) -> None:

@@ -6,8 +6,13 @@ from collections.abc import Collection, Container, Iterator, Mapping
 from math import ceil
 
 from actors.gossip.actor import LIMITS, GossipActor
-from actors.gossip.io import GossipIo
-from actors.runtimes.virtual import VirtualHost, VirtualInbox
+from actors.gossip.edges.dial_back import DialBacks, Resolve
+from actors.gossip.edges.heartbeat_sockets import RECEIVE_BUFFER, Origin
+from actors.gossip.edges.key_queries import KeyQueries
+from actors.gossip.edges.link import OutboundLink
+from actors.gossip.edges.listener import ALL_ADDRESSES
+from actors.gossip.edges.system import GossipIo
+from actors.runtime.virtual import VirtualHost, VirtualInbox
 from scenarios.simulated import costs
 from scenarios.simulated.machine import ADDRESS_DESCRIPTOR, TUNNEL_DESCRIPTOR, UDP_DESCRIPTOR, Machine
 from scenarios.simulated.mesh_documents import GOSSIP_PORT
@@ -17,18 +22,13 @@ from scenarios.simulated.wireguard_over_tcp import TcpTunnel
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.edges.gossip.dial_back import DialBacks, Resolve
-from smeg.edges.gossip.heartbeat_sockets import RECEIVE_BUFFER, Origin
-from smeg.edges.gossip.key_queries import KeyQueries
-from smeg.edges.gossip.link import OutboundLink
-from smeg.edges.gossip.listener import ALL_ADDRESSES
 from smeg.edges.system.interfaces import LocalNetworks
 from smeg.edges.underlay.resolver import Resolver
-from smeg.local.startup import Keys
-from smeg.membership.address_book import AddressBook
-from smeg.replacing import replace
-from smeg.schedule import Schedule
-from smeg.wire import PayloadKind, pack
+from smeg.model.membership.startup import Keys
+from smeg.paths.address_book import AddressBook
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
+from smeg.wire.payloads import PayloadKind, pack
 
 DATAGRAMS_IN_BUFFER = 2 * RECEIVE_BUFFER // 1024
 """The kernel doubles the size of a buffer, and counts about a kilobyte for each datagram."""

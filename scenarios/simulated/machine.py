@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from actors.runtimes.virtual import VirtualInbox
+from actors.runtime.virtual import VirtualInbox
 from scenarios.simulated.network import Network, Station
 from scenarios.simulated.processor import Processor
 from smeg.messages import Readable

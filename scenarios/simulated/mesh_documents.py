@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
+from actors.mesh.mesh_creation import create_mesh
 from smeg.documents.admin_documents import confirmation_part, seal_confirmation
 from smeg.documents.certificates import ALL_PREFIXES, Grant, certify_node, new_countersignature, new_invite
 from smeg.documents.certificates import Role as NodeRole
@@ -16,9 +17,8 @@ from smeg.documents.keys import NodeKey, Secret, new_secret, node_key
 from smeg.documents.presence_reports import DAY, PresenceReport
 from smeg.documents.records import seal_record
 from smeg.documents.signing import Document, parse
-from smeg.local.mesh_creation import create_mesh
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 GOSSIP_PORT = 51800
 WIREGUARD_PORT = 51820

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from actors.runtimes.virtual import WALL_START
+from actors.runtime.virtual import WALL_START
 from scenarios.simulated.mesh_documents import GOSSIP_PORT, WIREGUARD_PORT, MeshDocuments
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.certificates import Role as NodeRole
@@ -13,7 +13,7 @@ from smeg.documents.keys import new_secret, x25519_public
 from smeg.documents.tokens import Contact
 from smeg.model.membership.rings import Rings
 from smeg.model.storage.stored_mesh import StoredMesh
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 CONTACTS = 8
 """The number of peers that each host stores as bootstrap contacts."""

@@ -7,11 +7,11 @@ its own actor.
 
 from __future__ import annotations
 
-from actors.runtimes.address import Addressable
-from actors.runtimes.virtual import VirtualRuntime
+from actors.runtime.address import Addressable
+from actors.runtime.virtual import VirtualRuntime
 from scenarios.simulated import costs
-from smeg.core import Message
 from smeg.messages import FactsChanged, MembersChanged
+from smeg.util.core import Message
 
 SHORTEST_WAIT = 0.005
 """Shorter waits, in seconds, are skipped, so that a lightly loaded host needs no timer events."""
@@ -20,7 +20,7 @@ LONGEST_WAIT = 0.1
 
 
 class Processor:
-    """Implements `actors.runtimes.virtual.Processor`. Work is measured in seconds of a whole core."""
+    """Implements `actors.runtime.virtual.Processor`. Work is measured in seconds of a whole core."""
 
     def __init__(self, runtime: VirtualRuntime) -> None:
         self._runtime = runtime

@@ -9,10 +9,10 @@ from functools import partial
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from typing import Any
 
+from actors.acl.actor import RulesActor
 from actors.node.environment import ActorEnvironment, ActorOnDemand, OptionalActor
-from actors.rules import RulesActor
-from actors.runtimes.address import ActorKind, Addressable
-from actors.runtimes.base import Actor
+from actors.runtime.address import ActorKind, Addressable
+from actors.runtime.base import Actor
 from scenarios.simulated.fakes import NullDevice, Prober, ProbeResult
 from scenarios.simulated.gossip import FutureVersionTransport, SimulatedGossip
 from scenarios.simulated.internet import Internet
@@ -24,16 +24,16 @@ from scenarios.simulated.tunnels import SimulatedInterface
 from scenarios.simulated.underlay import PORT_DESCRIPTOR, InternetUnderlay, RelayPort
 from scenarios.simulated.wireguard import WireGuard
 from smeg import messages as m
-from smeg.core import Message
+from smeg.acl.in_memory import DryRunRulesTable
+from smeg.acl.services import ICMP
+from smeg.crdt.document_store import DocumentStore
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.errors import LocalError
-from smeg.host.dry_run import DryRunRulesTable
-from smeg.local.startup import Keys
-from smeg.membership.document_store import DocumentStore
 from smeg.model.membership.members import Members
+from smeg.model.membership.startup import Keys
 from smeg.model.tunnels.interface import Backend, InterfaceSpec
-from smeg.replacing import replace
-from smeg.rules.services import ICMP
+from smeg.util.core import Message
+from smeg.util.replacing import replace
 
 
 @dataclass(slots=True)

@@ -11,13 +11,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
+from actors.gossip.edges.curve import Stage
+from actors.gossip.edges.descriptors import LONG_RTO_SECONDS
+from actors.gossip.edges.events import Reason
+from actors.gossip.edges.frames import hello_answer
+from actors.gossip.edges.limits import Limits
+from actors.gossip.edges.link import LinkError
 from scenarios.simulated.network import Network, Station
-from smeg.edges.gossip.curve import Stage
-from smeg.edges.gossip.descriptors import LONG_RTO_SECONDS
-from smeg.edges.gossip.events import Reason
-from smeg.edges.gossip.frames import hello_answer
-from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.link import LinkError
 from smeg.messages import Channel
 from smeg.model.tunnels.round_trip import MIN_RTO, RoundTrip
 
@@ -37,7 +37,7 @@ class Owner(Protocol):
 
 
 class Socket:
-    """One end of a connection. Implements `smeg.edges.gossip.link.OutboundLink`. The handshake takes two round trips:
+    """One end of a connection. Implements `actors.gossip.edges.link.OutboundLink`. The handshake takes two round trips:
     one for TCP, and one for CURVE and the hello."""
 
     has_more = False

@@ -16,7 +16,7 @@ from scenarios.simulated.tunnels import Tunnels
 from scenarios.simulated.wireguard import WireGuard
 from smeg.model.addressing.ipv4 import mapped_host
 from smeg.model.tunnels.interface import WgPeer
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 NO_ADDRESS = "has no address"
 

@@ -11,23 +11,23 @@ from functools import partial
 from itertools import count, islice
 from random import Random
 
+from actors.gossip.edges.base_transport import BACKLOG_SECONDS, BaseTransport, Batch, Inbound
+from actors.gossip.edges.dialler import Dialler
+from actors.gossip.edges.events import Event, InboundClosed, Reason
+from actors.gossip.edges.frames import hello_answer
+from actors.gossip.edges.limits import Limits
+from actors.gossip.edges.link import OutboundLink
 from scenarios.simulated import costs
 from scenarios.simulated.machine import TCP_DESCRIPTOR, Machine
 from scenarios.simulated.mesh_documents import GOSSIP_PORT
 from scenarios.simulated.network import Station
 from scenarios.simulated.tcp import Socket
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.base_transport import BACKLOG_SECONDS, BaseTransport, Batch, Inbound
-from smeg.edges.gossip.dialler import Dialler
-from smeg.edges.gossip.events import Event, InboundClosed, Reason
-from smeg.edges.gossip.frames import hello_answer
-from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.link import OutboundLink
 from smeg.errors import Problem
 from smeg.messages import Channel
 from smeg.model.tunnels.round_trip import RoundTrip
-from smeg.replacing import replace
-from smeg.schedule import Schedule
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 
 MESSAGES_IN_CONNECTION = Limits().send_queue + 32
 """The sender's queue, and an estimate for the buffers on the way."""

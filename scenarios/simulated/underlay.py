@@ -7,18 +7,18 @@ from collections.abc import Collection, Iterator
 from functools import partial
 from ipaddress import IPv6Address
 
-from actors.runtimes.address import ActorKind
-from actors.runtimes.virtual import VirtualHost
+from actors.runtime.address import ActorKind
+from actors.runtime.virtual import VirtualHost
+from actors.wireguard_device.meter import HOST_PING
 from scenarios.simulated.fakes import LiteralUnderlay, NullPort
 from scenarios.simulated.internet import Site
 from scenarios.simulated.mesh_documents import WIREGUARD_PORT
 from scenarios.simulated.wireguard import WireGuard
 from smeg.documents.endpoints import Endpoint
-from smeg.interface.meter import HOST_PING
 from smeg.messages import Readable
 from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
-from smeg.relaying.port import WireGuardPort
-from smeg.relaying.table import DATA, INITIATION
+from smeg.model.tunnels.port import WireGuardPort
+from smeg.wire.wireguard import DATA, INITIATION
 
 UDP_TEST_PORT = 61000
 """The source port of UDP reachability probes that are not sent from WireGuard's port. Further meshes use the next."""

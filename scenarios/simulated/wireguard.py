@@ -23,7 +23,7 @@ from math import inf
 from random import Random
 from typing import Protocol
 
-from actors.runtimes.virtual import VirtualRuntime
+from actors.runtime.virtual import VirtualRuntime
 from scenarios.simulated.internet import Internet
 from scenarios.simulated.packets import Packets
 from scenarios.simulated.tunnels import REKEY_TIMEOUT, SimulatedInterface
@@ -40,9 +40,9 @@ from smeg.model.tunnels.interface import (
     WgPeer,
 )
 from smeg.model.tunnels.path_state import LOCALHOST
-from smeg.paths.evidence.path_probes import MAGIC
-from smeg.relaying import table
-from smeg.replacing import replace
+from smeg.util.replacing import replace
+from smeg.wire import wireguard as headers
+from smeg.wire.own_pings import MAGIC
 
 REKEY_AFTER = 120.0
 REJECT_AFTER = 180.0
@@ -191,7 +191,7 @@ class WireGuard:
         devices = self.devices[host]
         candidates = [devices[port]] if port in devices else devices.values()
         for device in candidates:
-            for key in [key for key in device.tunnels if table.is_addressed_to(initiation, table.mac_key(key))]:
+            for key in [key for key in device.tunnels if headers.is_addressed_to(initiation, headers.mac_key(key))]:
                 self.transmit(host, port, device.initiation(key, initiation[4:8]), to)
 
     def transmit(self, host: str, port: int, packet: bytes, to: Endpoint, via: tuple[str, ...] = ()) -> str | None:
@@ -219,14 +219,14 @@ class WireGuard:
         self._arrive(host, port, source, packet, via)
 
     def _arrive(self, host: str, port: int, source: Endpoint, packet: bytes, via: tuple[str, ...]) -> str | None:
-        if packet[:4] != table.DATA:
+        if packet[:4] != headers.DATA:
             self._copy_to_daemon(host, port, source, packet)
         device = self.devices[host].get(port)
         if device is not None and device.up and device.receive(packet, source):
             self.relays = via
             return host
 
-        is_wireguard = packet[:4] in (table.INITIATION, table.RESPONSE, table.DATA)
+        is_wireguard = packet[:4] in (headers.INITIATION, headers.RESPONSE, headers.DATA)
         forwarder = self.forwarders.get((host, port))
         if forwarder is None or not is_wireguard or host in via:
             return None
@@ -329,7 +329,7 @@ class HandshakingInterface(SimulatedInterface):
         tunnel.sent_at = now
         if size > KEEPALIVE_BYTES:
             tunnel.unanswered = min(tunnel.unanswered, now)
-        packet = table.DATA + tunnel.session.remote_index + self.key[:_KEY_PREFIX_BYTES]
+        packet = headers.DATA + tunnel.session.remote_index + self.key[:_KEY_PREFIX_BYTES]
         if payload is not None:
             packet += self._wireguard.keep_payload(payload)
         return self._transmit(key, packet.ljust(size, b"\0"))
@@ -355,16 +355,16 @@ class HandshakingInterface(SimulatedInterface):
                     other.send(self.key, PING_BYTES)
 
     def initiation(self, to: bytes, index: bytes) -> bytes:
-        fields = _INITIATION.pack(table.INITIATION, index, self.key, self._wireguard.wall(self.host))
+        fields = _INITIATION.pack(headers.INITIATION, index, self.key, self._wireguard.wall(self.host))
         return _with_macs(fields, INITIATION, to)
 
     def receive(self, packet: bytes, source: Endpoint) -> bool:
         """Returns whether the packet is for this interface."""
-        if packet[:4] == table.DATA:
+        if packet[:4] == headers.DATA:
             return self._receive_data(packet, source)
-        if not table.is_addressed_to(packet, table.mac_key(self.key)):
+        if not headers.is_addressed_to(packet, headers.mac_key(self.key)):
             return False
-        if packet[:4] == table.INITIATION:
+        if packet[:4] == headers.INITIATION:
             self._receive_initiation(packet, source)
         else:
             self._receive_response(packet, source)
@@ -384,7 +384,7 @@ class HandshakingInterface(SimulatedInterface):
         tunnel.responded_at = self._runtime.time
         tunnel.next_session = Session(self._new_index(), index, self._runtime.time, is_initiator=False)
         tunnel.previous_session = None
-        fields = _RESPONSE.pack(table.RESPONSE, tunnel.next_session.own_index, index, self.key)
+        fields = _RESPONSE.pack(headers.RESPONSE, tunnel.next_session.own_index, index, self.key)
         self._transmit(key, _with_macs(fields, RESPONSE, key))
 
     def _receive_response(self, packet: bytes, source: Endpoint) -> None:
@@ -484,4 +484,4 @@ class HandshakingInterface(SimulatedInterface):
 
 def _with_macs(fields: bytes, size: int, to: bytes) -> bytes:
     signed = fields.ljust(size - _MACS_BYTES, b"\0")
-    return (signed + table.mac1(signed, table.mac_key(to))).ljust(size, b"\0")
+    return (signed + headers.mac1(signed, headers.mac_key(to))).ljust(size, b"\0")

@@ -1,4 +1,4 @@
-"""Simulates WireGuard over TCP (`smeg.edges.gossip.wireguard_over_tcp`) without sockets.
+"""Simulates WireGuard over TCP (`actors.gossip.edges.wireguard_over_tcp`) without sockets.
 
 On each host, every tunnel has a proxy port on 127.0.0.1, which WireGuard uses as the peer's endpoint.
 """

@@ -10,7 +10,7 @@ from typing import Annotated
 from fastapi import Depends, Request
 
 from smeg.commands.declaration import Call, R
-from smeg.edges.serving.control_client import send
+from smeg.edges.control import send
 from smeg.errors import Problem
 
 _CODES_BY_STATUS: Mapping[int, tuple[str, ...]] = {

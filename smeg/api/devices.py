@@ -15,7 +15,13 @@ from smeg.api.daemon import Daemon
 from smeg.api.guests import reach_in_force, take_reach_options
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field, svg
-from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
+from smeg.client.device_peers import choose_peer
+from smeg.client.device_warnings import default_endpoint_warning
+from smeg.client.devices import NewDeviceFields, NewFiles, locate_device, new_device
+from smeg.client.guests import ReachOptions, subnets_in, with_guest_tag
+from smeg.client.static_devices import new_static_device
+from smeg.client.wg_quick import wg_quick
+from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.declaration import Http
 from smeg.commands.devices import (
     DISABLE_DEVICE,
@@ -30,12 +36,6 @@ from smeg.commands.devices import (
 from smeg.commands.routes import PLAN
 from smeg.commands.values import Constraints, InMesh
 from smeg.errors import LocalError
-from smeg.interface.wg_quick import wg_quick
-from smeg.steps.device_peers import choose_peer
-from smeg.steps.device_warnings import default_endpoint_warning
-from smeg.steps.devices import NewDeviceFields, NewFiles, locate_device, new_device
-from smeg.steps.guests import ReachOptions, subnets_in, with_guest_tag
-from smeg.steps.static_devices import new_static_device
 
 router = APIRouter()
 

@@ -17,17 +17,17 @@ from smeg.api.operations import operation
 from smeg.api.request_types import SECONDS, MeshInPath
 from smeg.api.responses import json_response
 from smeg.api.schemas import response_model
+from smeg.client.configuring import CheckedConfiguration, check_config_text, default_config
+from smeg.client.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
+from smeg.client.doctor.run import Checkup, run_checks
+from smeg.client.pings import Pinged, ping_destination
 from smeg.commands.declaration import Http
 from smeg.commands.meshes import CONVERGE, Convergence
 from smeg.commands.node import METRICS
 from smeg.commands.routes import WHY
 from smeg.commands.values import Constraints, NoArguments, NodeRef
 from smeg.config.writing import commented_template
-from smeg.edges.serving.known_meshes import known_meshes
-from smeg.steps.configuring import CheckedConfiguration, check_config_text, default_config
-from smeg.steps.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
-from smeg.steps.doctor import Checkup, run_checks
-from smeg.steps.pings import Pinged, ping_destination
+from smeg.edges.known_meshes import known_meshes
 
 router = APIRouter()
 MAX_WAIT_SECONDS = 60.0

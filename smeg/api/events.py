@@ -17,14 +17,13 @@ from fastapi import APIRouter, Depends, Header, Query, Request, Response
 from fastapi.responses import StreamingResponse
 from starlette.exceptions import HTTPException
 
-from smeg.answers.events.journal import MAX_EVENTS
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.request_types import MeshFilter
 from smeg.api.responses import json_response
 from smeg.api.schemas import response_model
-from smeg.commands.node import EVENTS, Events, EventsRequest
+from smeg.client.redaction import problem_fields
+from smeg.commands.node import EVENTS, MAX_EVENTS, Events, EventsRequest
 from smeg.errors import SmegError
-from smeg.steps.redaction import problem_fields
 
 router = APIRouter()
 

@@ -8,10 +8,10 @@ from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
+from smeg.client.exits import UsedExits, advertise_exit, pause_exit, use_exit
 from smeg.commands.declaration import Http
 from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, ExitList, ExitOptions, Pause
 from smeg.commands.values import Changed, NoArguments, NodeRef
-from smeg.steps.exits import UsedExits, advertise_exit, pause_exit, use_exit
 
 router = APIRouter()
 StopExitRequest = TypedDict("StopExitRequest", {"for": NotRequired[Pause | None]})

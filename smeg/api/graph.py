@@ -10,7 +10,7 @@ from smeg.api.daemon import DaemonParam
 from smeg.api.request_types import Name
 from smeg.api.responses import json_response
 from smeg.api.schemas import response_model
-from smeg.steps.graphs import GraphFields, fetch_graph, graph_fields, render
+from smeg.client.graph.run import GraphFields, fetch_graph, graph_fields, render
 
 router = APIRouter()
 Format = Literal["json", "dot", "mermaid", "svg", "png"]

@@ -27,8 +27,8 @@ from smeg.api.responses import error_response
 from smeg.api.serving import AUTHENTICATED, MAX_CONNECTIONS
 from smeg.documents.keys import Secret
 from smeg.errors import Problem, SmegError
-from smeg.rate_limits import TokenBucket
-from smeg.replacing import replace
+from smeg.util.rate_limits import TokenBucket
+from smeg.util.replacing import replace
 
 MAX_BODY = 512 * 1024
 """The largest body in bytes. It fits into one request to the daemon."""

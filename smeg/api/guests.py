@@ -9,11 +9,7 @@ from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
-from smeg.commands.declaration import Http
-from smeg.commands.devices import DeviceOptions
-from smeg.commands.invitations import AdmissionArguments
-from smeg.commands.values import Constraints, InMesh, ProblemRow
-from smeg.steps.guests import (
+from smeg.client.guests import (
     FirstRules,
     GuestPlan,
     GuestRequest,
@@ -23,7 +19,11 @@ from smeg.steps.guests import (
     plan_guest,
     plan_in_force,
 )
-from smeg.steps.owners import RuleLine, access_of, rules_naming
+from smeg.client.owners import RuleLine, access_of, rules_naming
+from smeg.commands.declaration import Http
+from smeg.commands.devices import DeviceOptions
+from smeg.commands.invitations import AdmissionArguments
+from smeg.commands.values import Constraints, InMesh, ProblemRow
 
 router = APIRouter()
 

@@ -15,12 +15,12 @@ from smeg.api.daemon import Daemon
 from smeg.api.guests import reach_in_force, take_reach_options
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field
+from smeg.client.guests import ReachOptions, as_guest
+from smeg.client.inviting import CODE_SECONDS, create_token, fetch_tokens
+from smeg.client.join_codes import new_join_code
 from smeg.commands.declaration import Http
 from smeg.commands.invitations import AdmissionArguments, InviteRequest, Tokens
 from smeg.commands.values import Changed, InMesh, ProblemRow
-from smeg.steps.guests import ReachOptions, as_guest
-from smeg.steps.inviting import CODE_SECONDS, create_token, fetch_tokens
-from smeg.steps.join_codes import new_join_code
 
 router = APIRouter()
 

@@ -14,16 +14,16 @@ import click
 from smeg import __version__
 from smeg.commands.web import API_PORT
 from smeg.config.values import private_address
-from smeg.default_paths import default_folders
 from smeg.documents.keys import Secret
+from smeg.edges.control import default_socket
 from smeg.edges.disk.state_files import API_TOKEN
 from smeg.edges.disk.volumes import state_folder
-from smeg.edges.serving.control_client import default_socket
 from smeg.edges.system.argument_types import BoundedInt, seconds
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
 from smeg.edges.system.standard_streams import Program
 from smeg.errors import LocalError, Problem, SmegError
+from smeg.util.default_paths import default_folders
 
 
 @click.command(cls=Program, context_settings={"help_option_names": ["-h", "--help"]})

@@ -9,12 +9,12 @@ from fastapi import APIRouter
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.api.query import evaluate
+from smeg.client import inventories
+from smeg.client.member_query import MAX_EXPRESSION_CHARACTERS
+from smeg.client.owners import EvictedOwner, access_of, end_access
 from smeg.commands.declaration import Http
 from smeg.commands.members import MEMBERS
 from smeg.commands.values import Constraints, InMesh
-from smeg.steps import inventories
-from smeg.steps.member_query import MAX_EXPRESSION_CHARACTERS
-from smeg.steps.owners import EvictedOwner, access_of, end_access
 
 router = APIRouter()
 

@@ -11,13 +11,13 @@ from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
+from smeg.client.codes.short_codes import is_code, parse_code
+from smeg.client.joining import join_arguments
+from smeg.client.new_mesh import create_mesh
+from smeg.client.removal_impact import removal_warnings
 from smeg.commands.declaration import Http
 from smeg.commands.meshes import JOIN_MESH, JoinedMesh, Losses, LossesRequest
 from smeg.commands.values import Constraints
-from smeg.local.codes.short_codes import is_code, parse_code
-from smeg.steps.joining import join_arguments
-from smeg.steps.new_mesh import create_mesh
-from smeg.steps.removal_impact import removal_warnings
 
 router = APIRouter()
 

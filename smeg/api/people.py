@@ -8,11 +8,11 @@ from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
+from smeg.client.owners import access_of
+from smeg.client.people import ExtendedOwner, People, extend_access, list_people
 from smeg.commands.declaration import Http
 from smeg.commands.invitations import Lasts
 from smeg.commands.values import Constraints, InMesh
-from smeg.steps.owners import access_of
-from smeg.steps.people import ExtendedOwner, People, extend_access, list_people
 
 router = APIRouter()
 

@@ -12,8 +12,8 @@ from typing import Any
 
 import orjson
 
+from smeg.client.member_query import search
 from smeg.errors import LocalError
-from smeg.steps.member_query import search
 
 TIMEOUT_SECONDS = 5
 MAX_MEMORY_BYTES = 1024 * 1024 * 1024

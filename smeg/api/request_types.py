@@ -17,22 +17,22 @@ from fastapi import Path, Query
 from pydantic import AfterValidator, Field, GetCoreSchemaHandler, GetJsonSchemaHandler
 from pydantic_core import CoreSchema, core_schema
 
-from smeg import notation
+from smeg.acl.parser import MAX_TEXT as MAX_RULES_TEXT
+from smeg.client.codes.short_codes import is_code
+from smeg.client.ipv4 import NO_IPV4
+from smeg.client.joining import MAX_TOKEN
 from smeg.commands.checking import range_error
 from smeg.commands.values import Constraints, ValueFormat
 from smeg.config.values import label, normalised_text, parse_granted_prefix, parse_tag
-from smeg.dns_labels import LABEL_RULE
 from smeg.documents.pasted_tokens import extract_token
 from smeg.documents.profile import MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_DESCRIPTION_BYTES
 from smeg.errors import LocalError
-from smeg.local.codes.short_codes import is_code
 from smeg.model.addressing.ipv4 import parse_mesh_network
 from smeg.model.routes.local_shares import read_network
 from smeg.model.settings.tags import MAX_TAGS
-from smeg.replacing import replace
-from smeg.rules.parser import MAX_TEXT as MAX_RULES_TEXT
-from smeg.steps.ipv4 import NO_IPV4
-from smeg.steps.joining import MAX_TOKEN
+from smeg.util import notation
+from smeg.util.dns_labels import LABEL_RULE
+from smeg.util.replacing import replace
 
 MAX_PREFIXES = 64
 _SERVICE_PATTERN = "^[A-Za-z0-9]+(-[A-Za-z0-9]+)*$"

@@ -12,9 +12,9 @@ from fastapi.routing import APIRoute
 from starlette.exceptions import HTTPException
 
 from smeg.api.daemon import http_status
+from smeg.client.redaction import problem_fields
 from smeg.errors import Problem, SmegError
-from smeg.notation import short_repr
-from smeg.steps.redaction import problem_fields
+from smeg.util.notation import short_repr
 
 V1_PREFIX = "/api/v1"
 _SECRET_FIELDS = ("token", "bootstrap", "secret", "url")

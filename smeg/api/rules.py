@@ -6,8 +6,11 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 
 from fastapi import APIRouter, Request
 
+from smeg.acl.editing import with_rule
+from smeg.acl.parser import read
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
+from smeg.client.rules_undo import preview_previous, restore_previous
 from smeg.commands.declaration import Http
 from smeg.commands.rules import (
     ALLOWED,
@@ -29,9 +32,6 @@ from smeg.commands.rules import (
 )
 from smeg.commands.values import Constraints, InMesh
 from smeg.errors import LocalError
-from smeg.rules.editing import with_rule
-from smeg.rules.parser import read
-from smeg.steps.rules_undo import preview_previous, restore_previous
 
 router = APIRouter()
 

@@ -8,11 +8,11 @@ from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
+from smeg.client.ipv4 import disable_ipv4, enable_ipv4
+from smeg.client.sharing import SharedNetwork, share_network
 from smeg.commands.declaration import Http
 from smeg.commands.shares import SHARES, UNSHARE, ShareList, SubnetArguments
 from smeg.commands.values import Changed, Constraints, InMesh, NoArguments
-from smeg.steps.ipv4 import disable_ipv4, enable_ipv4
-from smeg.steps.sharing import SharedNetwork, share_network
 
 router = APIRouter()
 _MapTo = TypedDict("_MapTo", {"as": NotRequired[Annotated[str, Constraints("subnet", example="10.201.0.0/24")] | None]})

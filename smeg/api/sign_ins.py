@@ -25,7 +25,7 @@ from smeg.edges.disk.files import write_file
 from smeg.edges.disk.loader import keep_copy
 from smeg.edges.system.user_files import PRIVATE
 from smeg.errors import LocalError
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 LINK_SECONDS = 600
 SIGN_IN_SECONDS = 30 * 86400

@@ -11,9 +11,9 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.parameters import Duration
 from smeg.cli.program import report
+from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.errors import LocalError
 from smeg.model.devices.device_list import NEVER
 

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import click
 
-from smeg import notation
 from smeg.config import values
-from smeg.dns_labels import LABEL_RULE
 from smeg.edges.system.argument_types import parse_argument
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import parse_mesh_network
 from smeg.model.routes.local_shares import read_network
+from smeg.util import notation
+from smeg.util.dns_labels import LABEL_RULE
 
 
 def prefix(text: str) -> str:

@@ -23,8 +23,8 @@ from smeg.cli.sudo import with_sudo_in_text
 from smeg.cli.wrapping import width_on_terminal, wrapped
 from smeg.commands.declaration import R
 from smeg.commands.values import SHORT_ID_LENGTH
-from smeg.dns_labels import readable
-from smeg.text_decoding import without_shaping
+from smeg.util.dns_labels import readable
+from smeg.util.text_decoding import without_shaping
 
 _GAP = 2  # Spaces between two columns.
 NO_WRAP_COLUMN = "ADDRESS"

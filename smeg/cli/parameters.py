@@ -14,17 +14,17 @@ from typing import Any, TypeVar, cast
 
 import click
 
-from smeg import notation
 from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.commands.declaration import Call, R
 from smeg.commands.members import MEMBERS, MemberList
 from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.commands.node import STATUS
 from smeg.commands.values import SHORT_ID_LENGTH
-from smeg.dns_labels import LABEL_RULE, label
 from smeg.edges.system.argument_types import parse_argument
 from smeg.errors import LocalError, SmegError
 from smeg.problems.members import EVICTED, REPLACED_BY_RESTORE
+from smeg.util import notation
+from smeg.util.dns_labels import LABEL_RULE, label
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 FILE = click.Path(path_type=Path)
@@ -131,7 +131,7 @@ def _device_names(context: click.Context) -> list[str]:
 
 def _token_ids(context: click.Context) -> list[str]:
     # Imported late: only tab completion needs it.
-    from smeg.steps.inviting import fetch_tokens
+    from smeg.client.inviting import fetch_tokens
 
     ask = partial(_ask_for_completion, context)
     token_lists = (fetch_tokens(ask, mesh, everything=False) for mesh in _chosen_meshes(context))

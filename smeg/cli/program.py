@@ -25,12 +25,12 @@ from smeg.cli.parameters import one_of
 from smeg.cli.sections import SectionedGroup
 from smeg.cli.settings import FORMATS, MACHINE_FORMATS, CliSettings
 from smeg.cli.suggestions import advice_for
+from smeg.client.redaction import problem_fields, without_token
 from smeg.commands.values import ProblemRow
 from smeg.edges.system.argument_types import seconds
 from smeg.edges.system.standard_streams import drop_unwritten, is_output_error, open_closed_streams
 from smeg.errors import Problem, SmegError
-from smeg.replacing import replace
-from smeg.steps.redaction import problem_fields, without_token
+from smeg.util.replacing import replace
 
 FAILED = 1
 USAGE = 2

@@ -8,13 +8,11 @@ from contextlib import contextmanager
 
 import click
 
+from smeg.acl.guests import NON_GUESTS
 from smeg.cli.output import confirm
 from smeg.cli.program import report, report_with_hint
 from smeg.cli.settings import CliSettings
-from smeg.commands.devices import DeviceOptions
-from smeg.commands.invitations import AdmissionArguments
-from smeg.rules.guests import NON_GUESTS
-from smeg.steps.guests import (
+from smeg.client.guests import (
     GuestPlan,
     GuestRequest,
     ReachOptions,
@@ -24,6 +22,8 @@ from smeg.steps.guests import (
     plan_guest,
     plan_in_force,
 )
+from smeg.commands.devices import DeviceOptions
+from smeg.commands.invitations import AdmissionArguments
 
 reach_option = click.option(
     "--reach", multiple=True, metavar="NAME[:PORTS]",

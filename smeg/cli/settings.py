@@ -46,7 +46,7 @@ class CliSettings:
 
     @property
     def control_socket(self) -> Path:
-        from smeg.edges.serving.control_client import default_socket
+        from smeg.edges.control import default_socket
 
         return self.socket or default_socket()
 
@@ -54,7 +54,7 @@ class CliSettings:
         """Send a command to the daemon, and return its response. Without --timeout, waits for `timeout` seconds or the
         command's own timeout, whichever is longer. Raises `SmegError`."""
         # Imported late: ZeroMQ is slow to import, and `--help` does not need it.
-        from smeg.edges.serving.control_client import send
+        from smeg.edges.control import send
 
         return send(self.control_socket, call, self.timeout_or(max(timeout, call.timeout_seconds)))
 

@@ -6,7 +6,7 @@ admin lists that admin's documents that stay valid. Admins also sign lists of th
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
-from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
+from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.declaration import Command, Http
 from smeg.commands.invitations import Lasts, Prefixes, Tags, WithOwner
 from smeg.commands.members import MemberPermissions, RoleName

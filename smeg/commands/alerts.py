@@ -6,7 +6,7 @@ operators only: `notify-add` makes the daemon connect to any host, and some serv
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
-from smeg.argument_limits import LONGEST_ALERT_DELAY, MAX_ALERT_SELECTORS, SHORTEST_ALERT_DELAY
+from smeg.commands.argument_limits import LONGEST_ALERT_DELAY, MAX_ALERT_SELECTORS, SHORTEST_ALERT_DELAY
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import Changed, Constraints, InAnyMesh, InMesh, MeshName, NodeName
 

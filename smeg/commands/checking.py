@@ -15,7 +15,7 @@ import msgspec
 from smeg.commands.declaration import A, Command
 from smeg.commands.values import Constraints
 from smeg.errors import LocalError
-from smeg.notation import duration_text
+from smeg.util.notation import duration_text
 
 
 class Field(NamedTuple):

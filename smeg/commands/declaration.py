@@ -13,10 +13,10 @@ R = TypeVar("R", bound=Mapping[str, object])
 ActorName = Literal["control", "node", "host", "mesh", "membership", "paths"]
 """The actor that handles a command. The last three exist once per mesh; the argument `mesh` selects the instance.
 
-- `control` responds from snapshots, even while other actors are stuck (`smeg/answers/queries.py`).
+- `control` responds from snapshots, even while other actors are stuck (`actors/control/reports/queries.py`).
 - `node` creates meshes and reloads the configuration (`actors/node/commands.py`).
 - `host` saves a runtime override, and responds once the host has applied it (`actors/node/overrides.py`).
-- `mesh` signs and stores changes to a mesh (`smeg/local/command_handlers.py`).
+- `mesh` signs and stores changes to a mesh (`actors/mesh/command_handlers.py`).
 - `membership` and `paths` handle a few commands in their own state machines.
 """
 Effect = Literal["read", "update", "create"]

@@ -2,7 +2,7 @@
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
-from smeg.argument_limits import LONGEST_PAUSE
+from smeg.commands.argument_limits import LONGEST_PAUSE
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import Changed, Constraints, MeshName, NoArguments, NodeName, ProblemRow
 

@@ -2,7 +2,7 @@
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
-from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME, MAX_USES
+from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME, MAX_USES
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import MemberPermissions, RoleName
 from smeg.commands.values import Changed, Constraints, InMesh, ProblemRow

@@ -7,7 +7,7 @@ token, and a short code is a one-time password for a token. A device's "file" is
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
-from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME, MAX_OVERLAP
+from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME, MAX_OVERLAP
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import (
     Changed,

@@ -6,7 +6,7 @@ convergence, open ports, and the impact of removing a member. Field docstrings a
 
 from typing import Annotated, NotRequired, TypedDict
 
-from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
+from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import (
     Changed,

@@ -6,6 +6,8 @@ from smeg.commands.declaration import Command, Http
 from smeg.commands.meshes import MeshRow
 from smeg.commands.values import Changed, Constraints, InAnyMesh, NoArguments, NodeName, ProblemRow
 
+MAX_EVENTS = 4096
+
 
 class ActorRow(TypedDict):
     name: str

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from smeg.config.configuration import Config
-from smeg.domains import MAX_DOMAINS, closest, external_domain
 from smeg.errors import LocalError, set_in_configuration_error
-from smeg.replacing import replace
+from smeg.util.domains import MAX_DOMAINS, closest, external_domain
+from smeg.util.replacing import replace
 
 Reader = Callable[[], dict[str, str]]
 """Reads the accepted domains from disk, each with the id of its mesh."""

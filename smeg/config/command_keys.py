@@ -11,8 +11,7 @@ from collections.abc import Callable, Mapping
 from ipaddress import IPv4Network, IPv6Network, ip_interface
 from typing import NamedTuple, TypeVar, cast
 
-from smeg import notation
-from smeg.argument_limits import LONGEST_ALERT_DELAY, MAX_ALERT_SELECTORS, SHORTEST_ALERT_DELAY
+from smeg.commands.argument_limits import LONGEST_ALERT_DELAY, MAX_ALERT_SELECTORS, SHORTEST_ALERT_DELAY
 from smeg.commands.shares import ShareRequest
 from smeg.config.values import boolean, integer, label, normalised_text, one_of, seconds
 from smeg.documents.profile import NodeProfile, Service
@@ -22,7 +21,8 @@ from smeg.model.alerts.subscription import DEFAULT_DELAY, Subscription, selector
 from smeg.model.alerts.webhook import BodyFormat, WebhookUrl, webhook_url
 from smeg.model.routes.exit_choice import USER_PREFIX
 from smeg.model.routes.local_shares import LocalShares, read_network
-from smeg.notation import short_repr
+from smeg.util import notation
+from smeg.util.notation import short_repr
 
 Options = Mapping[str, str | list[str] | None]
 """A mapping as the user wrote it."""

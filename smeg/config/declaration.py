@@ -5,10 +5,10 @@ from typing import Any
 
 from msgspec import Struct
 
-from smeg import notation
 from smeg.config import command_keys
 from smeg.config.values import Check, boolean, hook, integer, one_of, prefix_rule, seconds
-from smeg.notation import duration_text
+from smeg.util import notation
+from smeg.util.notation import duration_text
 
 
 class ValueType(Struct, frozen=True):

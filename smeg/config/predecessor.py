@@ -19,7 +19,7 @@ from smeg.config.writing import value_text
 from smeg.config.yaml_diagnostics import normalise_whitespace
 from smeg.config.yaml_nodes import compose, describe_node, line_of, scalar, shown_key
 from smeg.errors import LocalError
-from smeg.notation import short_repr
+from smeg.util.notation import short_repr
 
 NESTING_KEY = "baseConfiguration"
 

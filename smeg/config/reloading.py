@@ -10,7 +10,7 @@ from msgspec import Struct
 from smeg.config.configuration import Config
 from smeg.config.keys import KEYS
 from smeg.config.userspace import ineffective_keys, unused_keys
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 class Change(Struct, frozen=True):

@@ -17,13 +17,13 @@ from pathlib import Path
 from typing import TypeVar
 from unicodedata import normalize
 
-from smeg import dns_labels, notation
-from smeg.default_paths import control_socket
-from smeg.domains import external_domain
 from smeg.model.host_setup.hooks import Command, parse_command
 from smeg.model.routes.route_policy import PrefixRule
-from smeg.notation import short_repr
-from smeg.text_decoding import one_line_problem
+from smeg.util import dns_labels, notation
+from smeg.util.default_paths import control_socket
+from smeg.util.domains import external_domain
+from smeg.util.notation import short_repr
+from smeg.util.text_decoding import one_line_problem
 
 _Number = TypeVar("_Number", int, float)
 PUBLIC_DNS_SERVER = "9.9.9.9"

@@ -22,8 +22,8 @@ from smeg.config.values import hook
 from smeg.documents.keys import Secret
 from smeg.documents.pasted_tokens import TOKEN_PREFIX
 from smeg.errors import LocalError
-from smeg.replacing import replace
-from smeg.text_decoding import one_line_problem
+from smeg.util.replacing import replace
+from smeg.util.text_decoding import one_line_problem
 
 TOKEN_VARIABLE = "SMEG_TOKEN"
 """Holds a join token. There is no such key, because the configuration file is not secret."""

@@ -9,8 +9,8 @@ import yaml
 from yaml.nodes import Node, ScalarNode, SequenceNode
 
 from smeg.config.yaml_diagnostics import LINE_BREAK, diagnose
-from smeg.notation import short_repr
-from smeg.text_decoding import UNDECODED, encoding_problem, with_straight_quotes
+from smeg.util.notation import short_repr
+from smeg.util.text_decoding import UNDECODED, encoding_problem, with_straight_quotes
 
 ONE_KEY_PER_LINE = "one `key: value` per line"
 _MAX_DEPTH = 100
@@ -23,7 +23,7 @@ _SCALARS = frozenset(
 
 
 class _Loader(yaml.SafeLoader):
-    """Accepts the placeholders that `smeg.text_decoding.decode` leaves for undecodable bytes, as in comments."""
+    """Accepts the placeholders that `smeg.util.text_decoding.decode` leaves for undecodable bytes, as in comments."""
 
     def check_printable(self, data: str) -> None:
         super().check_printable(UNDECODED.sub("?", data))

@@ -13,15 +13,7 @@ from yaml.nodes import MappingNode, Node, ScalarNode
 
 from smeg.config.foreign_files import detect_foreign_file
 from smeg.config.yaml_diagnostics import normalise_whitespace
-from smeg.config.yaml_nodes import (
-    ONE_KEY_PER_LINE,
-    compose,
-    explain_non_mapping,
-    last_line,
-    line_of,
-    scalar,
-    shown_key,
-)
+from smeg.config.yaml_nodes import ONE_KEY_PER_LINE, compose, explain_non_mapping, last_line, line_of, scalar, shown_key
 
 DID_YOU_MEAN = "did you mean"
 _T = TypeVar("_T")

@@ -15,7 +15,7 @@ from hashlib import blake2b
 from ipaddress import IPv6Address, IPv6Network
 
 from smeg.documents.keys import NodeKey, base32
-from smeg.prefixes import prefix
+from smeg.util.prefixes import prefix
 
 MESH_ID_BYTES = 20
 MESH_ID = re.compile(r"[a-z2-7]{32}\Z")

@@ -17,7 +17,7 @@ from typing import TypeVar
 import msgspec
 
 from smeg.errors import RemoteError
-from smeg.untrusted_json import parse_json
+from smeg.util.untrusted_json import parse_json
 
 Content = TypeVar("Content")
 """The declared type of a body in JSON."""

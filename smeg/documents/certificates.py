@@ -1,6 +1,6 @@
 """Signs and parses certificates: the chain root → admin → invite → node, and the countersignature that admits a node.
 
-Each names its issuer by hash, and can only narrow what the issuer allows. `smeg/membership/chain.py` verifies them.
+Each names its issuer by hash, and can only narrow what the issuer allows. `smeg/crdt/chain.py` verifies them.
 An *invite* is the certificate behind a join token, and a *seed* is a secret Ed25519 key.
 A new field goes into the certificate's class, the function that signs it, and `read_certificate`.
 """
@@ -13,7 +13,7 @@ from ipaddress import IPv6Network
 
 from msgspec import Struct
 
-from smeg.argument_limits import MAX_USES
+from smeg.commands.argument_limits import MAX_USES
 from smeg.documents.addresses import mesh_id
 from smeg.documents.exchange_proofs import PROOF_BYTES, is_valid_proof
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, from_base64, node_key

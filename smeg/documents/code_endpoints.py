@@ -9,7 +9,7 @@ are assumed to be at the same host, and shifted by the router as far as the code
 from __future__ import annotations
 
 from smeg.documents.endpoints import Endpoint
-from smeg.ports import DEFAULT_WIREGUARD_PORT
+from smeg.wire.ports import DEFAULT_WIREGUARD_PORT
 
 
 def gossip_endpoints(code_endpoint: Endpoint | None, published: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:

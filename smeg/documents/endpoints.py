@@ -96,3 +96,17 @@ def _network_prefix(host: str) -> str:
     if ":" in host:
         return IPv6Address(host).packed[:6].hex(":")
     return ".".join(host.split(".")[:3])
+
+
+Address = IPv4Address | IPv6Address
+
+
+def parse_reported_address(raw: bytes) -> Address | None:
+    """The address in these 4 or 16 bytes, if others could dial it; else None."""
+    if len(raw) not in (4, 16):
+        return None
+    address: Address = IPv4Address(raw) if len(raw) == 4 else IPv6Address(raw)
+    if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
+        address = address.ipv4_mapped
+    is_undialable = address.is_loopback or address.is_link_local or address.is_unspecified or address.is_multicast
+    return None if is_undialable else address

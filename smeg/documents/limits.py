@@ -16,8 +16,8 @@ from msgspec import Meta, Struct
 
 from smeg.documents.certificates import ALL_PREFIXES, MAX_END, Grant
 from smeg.documents.signing import MAX_PREFIXES
-from smeg.replacing import replace
-from smeg.untrusted_json import parse_json
+from smeg.util.replacing import replace
+from smeg.util.untrusted_json import parse_json
 
 _Time = Annotated[int, Meta(ge=0, le=MAX_END)]
 

@@ -7,7 +7,7 @@ from base64 import urlsafe_b64decode
 from itertools import accumulate
 from math import ceil
 
-from smeg.text_decoding import with_straight_quotes
+from smeg.util.text_decoding import with_straight_quotes
 
 TOKEN_PREFIX = "smeg1."
 SEPARATOR = " "

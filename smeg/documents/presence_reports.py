@@ -1,6 +1,6 @@
 """Packs presence reports: once a month each member writes the date, and the members it sees, into its node record.
 
-With them, a mesh without an admin knows which members still exist (`smeg.membership.presence`).
+With them, a mesh without an admin knows which members still exist (`smeg.crdt.presence`).
 """
 
 from __future__ import annotations

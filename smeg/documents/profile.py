@@ -17,9 +17,9 @@ import orjson
 from msgspec import Struct
 
 from smeg.commands import members
-from smeg.dns_labels import LABEL, LABEL_RULE, did_you_mean
-from smeg.replacing import replace
-from smeg.text_decoding import is_visible, one_line_problem, without_shaping
+from smeg.util.dns_labels import LABEL, LABEL_RULE, did_you_mean
+from smeg.util.replacing import replace
+from smeg.util.text_decoding import is_visible, one_line_problem, without_shaping
 
 MAX_DESCRIPTION_BYTES = 256
 MAX_SERVICES = 16

@@ -30,7 +30,7 @@ from smeg.documents.keys import (
     verify,
 )
 from smeg.errors import RemoteError
-from smeg.untrusted_json import parse_json
+from smeg.util.untrusted_json import parse_json
 
 MAX_DOCUMENT = 8192
 """In bytes, signature included."""

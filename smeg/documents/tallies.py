@@ -2,7 +2,7 @@
 
 An ephemeral invitation (`smeg-cli invite --ephemeral`) admits short-lived members, such as CI jobs. Uses are normally
 counted from *credentials*, the certificates that admitted the nodes. Those of ephemeral members can be
-garbage-collected only once a tally has counted them (`smeg/membership/garbage_collection.py`).
+garbage-collected only once a tally has counted them (`smeg/crdt/garbage_collection.py`).
 
 A tally is like a grow-only counter per invitation, with one count per *sponsor*: the permanent peer that admitted a
 node, directly or through ephemeral peers. So the number of counts stays small when ephemeral nodes admit each other,

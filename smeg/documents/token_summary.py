@@ -1,7 +1,7 @@
 """Packs the hash, issuer and deadline of a join token, which decide when documents about it are garbage-collected.
 
 Members do not store the certificate (*invitation*) of an unused token. So the documents that revoke a token, or assign
-its ACL tags, carry this summary. `smeg/membership/retired_tokens.py` evaluates it.
+its ACL tags, carry this summary. `smeg/crdt/retired_tokens.py` evaluates it.
 """
 
 from __future__ import annotations

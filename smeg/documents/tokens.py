@@ -23,8 +23,8 @@ from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key
 from smeg.documents.pasted_tokens import HEADER_BYTES, SEPARATOR, TOKEN_PREFIX, extract_token, token_length
 from smeg.documents.signing import Document, read
 from smeg.errors import LocalError, RemoteError
-from smeg.replacing import replace
-from smeg.untrusted_json import parse_json
+from smeg.util.replacing import replace
+from smeg.util.untrusted_json import parse_json
 
 CHECKSUM_BYTES = 6
 MAX_TOKEN_CHARACTERS = 16384

@@ -2,7 +2,7 @@
 
 `mesh` is always a mesh id. Times are monotonic seconds, sizes are bytes.
 
-A new message needs a class in one of the modules below, and its receivers in `actors/runtimes/wiring.py`. This module
+A new message needs a class in one of the modules below, and its receivers in `actors/runtime/wiring.py`. This module
 re-exports all classes, so that callers can write `m.Tick`.
 """
 

@@ -15,7 +15,7 @@ from smeg.messages.control import Reply
 from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 class MembersChanged(Struct, frozen=True):

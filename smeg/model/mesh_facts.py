@@ -30,7 +30,7 @@ from smeg.model.routes.sites import Sites
 from smeg.model.settings.dns_records import SubnetHost
 from smeg.model.settings.merged_state import NO_CLOCK
 from smeg.model.settings.settings_in_force import SettingsInForce
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 class _HostNumberCache(Struct):

@@ -7,7 +7,7 @@ A `Search` is the series of handshake attempts for a tunnel that does not answer
 
 A choice holds until the caller calls `choose_again`, after a host name was resolved or half a minute has passed. An
 endpoint inside the mesh itself is never chosen. Nor is an unpublished one that is routed into a userspace VPN, which
-may itself run over the mesh (`smeg/host/loops.py` handles VPNs in the kernel).
+may itself run over the mesh (`actors/host/loops.py` handles VPNs in the kernel).
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ from smeg.model.membership.members import Members
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.model.tunnels.interface import InterfaceState, PeerStats
 from smeg.model.tunnels.path_state import LOCALHOST
-from smeg.paths.evidence.endpoint_search import Search
+from smeg.paths.endpoint_search import Search
 from smeg.paths.recursive_routes import outside_overlay
 from smeg.paths.view import View
 from smeg.problems.tunnels import ENDPOINT_INSIDE_MESH
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 MAX_LAST_WORKING = 256
 MAX_NAMES_IN_PROBLEM = 3

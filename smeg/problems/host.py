@@ -4,10 +4,10 @@ keyword arguments are alternative hints, which the reporting code selects by nam
 
 from __future__ import annotations
 
-from smeg.ports import in_words, inviter_ports
 from smeg.problems import exits, tunnels
 from smeg.problems.kind import ProblemKind, Severity
 from smeg.problems.nftables import nft_problem_kind
+from smeg.wire.ports import in_words, inviter_ports
 
 _REMOVE_HINT = "remove it with `{command}`, or change the program that has added it"
 _EXEMPT_HINT = "exempt these packets with `{command}`, and add that command to whatever sets up the routing rule"

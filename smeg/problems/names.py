@@ -190,3 +190,5 @@ SHORT_NAMES_UNSAVED = ProblemKind(
     "The daemon could not save which machine each short name resolves to.",
     "check the disk of the state folder",
 )
+
+NOTE_CODES = (SHORT_NAME_TAKEN.code, SHORT_NAME_HIDES.code)

@@ -16,7 +16,7 @@ _DEAD_TUNNEL_REMEDIES = {
     "inbound": "look for a firewall that drops UDP from {name} to this host",
     "clock": "set the clock of this host",
 }
-"""`smeg/answers/paths/silent_tunnels.py` chooses among these remedies."""
+"""`actors/control/reports/paths/silent_tunnels.py` chooses among these remedies."""
 
 _INVITE_AGAIN = "run `smeg-cli up` on an admin's machine, and here the command that it prints"
 
@@ -62,7 +62,7 @@ NO_PEER = ProblemKind(
     portal="if this network has a captive portal, the exit node {exit} blocks it: run `smeg-cli exit off --for 5m`, "
     "and log in. Otherwise {then}",
 )
-"""`smeg/answers/paths/isolation.py` picks the remedy, mostly by dial result. `{then}` is a second remedy to append."""
+"""`actors/control/reports/paths/isolation.py` picks the remedy, mostly by dial result. `{then}` is a second remedy to append."""
 ONLY_CLIENTS = ProblemKind(
     "only-clients",
     Severity.PROBLEM,

@@ -14,17 +14,17 @@ import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
+from smeg.client.devices import NewFiles
 from smeg.commands.owners import OwnedMachine
 from smeg.commands.sign_on import JoinResponse
 from smeg.errors import LocalError, SmegError, suppress_codes
-from smeg.replacing import replace
 from smeg.sso.claims import address_of, as_label, combined, only_in, read_claims
 from smeg.sso.leases import Leases
 from smeg.sso.people import People, Person
 from smeg.sso.policy import DAY, Policy
 from smeg.sso.provider import GRANT_REFUSED, Attempt, Provider, Tokens
 from smeg.sso.verdicts import REJECTIONS, Answer, Verdict, verdict_of
-from smeg.steps.devices import NewFiles
+from smeg.util.replacing import replace
 
 STRIKES = 3
 _log = logging.getLogger(__name__)

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import cached_property
 
+from smeg.client.devices import check_options
 from smeg.commands.declaration import Ask
 from smeg.commands.devices import PEER_POOL, DeviceOptions, PoolPeer
 from smeg.commands.exits import EXITS, ExitList
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.setting_kinds import abridged_list
 from smeg.sso.policy import Policy
-from smeg.steps.devices import check_options
 
 _OFFLINE = ("peer-offline", "peer-unanswered")
 LOW_ROOM = 0.1

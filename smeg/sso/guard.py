@@ -18,9 +18,9 @@ from starlette.routing import Route
 from smeg.commands.sign_on import JOIN_PATH
 from smeg.commands.values import problem_row
 from smeg.errors import LocalError, Problem, SmegError
-from smeg.rate_limits import TokenBuckets
 from smeg.sso import pages
 from smeg.sso.settings import Settings
+from smeg.util.rate_limits import TokenBuckets
 
 RATE = 2.0
 """Requests of one source per second."""

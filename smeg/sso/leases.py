@@ -10,6 +10,11 @@ import logging
 from collections.abc import Callable, Collection, Iterable
 from functools import partial
 
+from smeg.client.device_file_names import BACKUP_SUFFIX, file_name
+from smeg.client.device_peers import choose_peer
+from smeg.client.devices import NewFiles, await_guest_tag, new_device
+from smeg.client.inviting import CODE_SECONDS, create_token
+from smeg.client.people import has_departed
 from smeg.commands.admins import ADMIN_LIST, GRANT
 from smeg.commands.declaration import Ask
 from smeg.commands.devices import DeviceOptions
@@ -24,11 +29,6 @@ from smeg.model.settings.tags import GUEST
 from smeg.sso.device_pool import KEPT_DAYS, DevicePool
 from smeg.sso.people import Person
 from smeg.sso.policy import DAY, Policy
-from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name
-from smeg.steps.device_peers import choose_peer
-from smeg.steps.devices import NewFiles, await_guest_tag, new_device
-from smeg.steps.inviting import CODE_SECONDS, create_token
-from smeg.steps.people import has_departed
 
 _PEER_UNFIT = (
     "too-many-static", "remote-devices-off", "peer-offline", "static-needs-peer", "key-changing",

@@ -13,9 +13,9 @@ from smeg import __version__
 from smeg.cli.parameters import only_mesh
 from smeg.cli.program import FAILED, UNHEALTHY, report, report_with_hint
 from smeg.cli.settings import CliSettings
+from smeg.client.sign_on_client import service_url
 from smeg.commands.meshes import CONVERGE
 from smeg.commands.values import problem_row
-from smeg.edges.serving.sign_on_client import service_url
 from smeg.edges.system.standard_streams import Program
 from smeg.errors import Problem, SmegError
 from smeg.sso.settings import Folders, Settings, load_settings

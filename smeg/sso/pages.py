@@ -9,13 +9,13 @@ from xml.etree.ElementTree import Element, tostring
 from zipfile import ZipFile
 
 from smeg.api.qr import svg
-from smeg.clock_check import utc_text
+from smeg.client.devices import NewFiles
 from smeg.commands.owners import OwnedMachine
-from smeg.dns_labels import readable
 from smeg.errors import Problem
 from smeg.model.settings.owners import ordinary_tags
+from smeg.problems.clock_check import utc_text
 from smeg.sso.people import Person
-from smeg.steps.devices import NewFiles
+from smeg.util.dns_labels import readable
 
 _SCAN = "In the app, tap +, and scan each QR code. If this page is on the same phone, import the download instead."
 _IMPORT = "In the app, choose “Import tunnel(s) from file”, and open the download."

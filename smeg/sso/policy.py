@@ -10,18 +10,18 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
+from smeg.client.device_options import read_options
 from smeg.commands.devices import ConfigFileOptions
 from smeg.config.yaml_nodes import is_empty, line_of, shown_key
 from smeg.config.yaml_reader import Entries, YamlReader, read_with_diagnostics
-from smeg.dns_labels import is_label, label
 from smeg.edges.system.user_files import read_config_text
 from smeg.errors import LocalError, Problem
 from smeg.model.devices.files import FileOptions
 from smeg.model.settings import owners
-from smeg.notation import read_duration, read_whole_number
 from smeg.sso.claims import Claims
 from smeg.sso.spelling import ADDRESS, DOMAIN, Misspelling, find_misspelling
-from smeg.steps.device_options import read_options
+from smeg.util.dns_labels import is_label, label
+from smeg.util.notation import read_duration, read_whole_number
 
 DAY = 24 * 3600
 TEMPLATE = """\

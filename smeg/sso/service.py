@@ -11,7 +11,7 @@ from pathlib import Path
 
 from smeg.api.daemon import Daemon
 from smeg.api.serving import Server, make_server
-from smeg.edges.serving.code_server import listen_on_all_addresses
+from smeg.client.codes.code_server import listen_on_all_addresses
 from smeg.errors import LocalError
 from smeg.sso.accounts import Accounts
 from smeg.sso.app import make_app

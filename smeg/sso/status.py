@@ -8,8 +8,8 @@ import click
 
 from smeg.cli.output import local_time, show_table
 from smeg.cli.program import report
+from smeg.client.sign_on_client import SignOnClient
 from smeg.commands.declaration import Ask
-from smeg.edges.serving.sign_on_client import SignOnClient
 from smeg.errors import Problem
 from smeg.sso.checks import Report, read_report
 from smeg.sso.coverage import person_rows, unchecked_problems

@@ -8,19 +8,19 @@ from unittest.mock import patch
 
 from click.testing import CliRunner
 
+from actors.control.reports.queries import QUERIES, Query
 from scenarios.simulated.fakes import Console, MemoryDisk
 from smeg import messages as m
-from smeg.answers.queries import QUERIES, Query
+from smeg.acl.services import read_service
 from smeg.cli.main import main
 from smeg.commands.catalogue import find
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import wireguard_text
-from smeg.local.devices.remote_protocol import response_to
-from smeg.replacing import replace
-from smeg.rules.services import read_service
+from smeg.messages.remote_replies import response_to
+from smeg.util.replacing import replace
 from tests.access.model import PORTS
-from tests.local.admins_world import MESH, AdminsWorld, Member
-from tests.local.worlds import UntracedWorld, only_via
+from tests.mesh.admins_world import MESH, AdminsWorld, Member
+from tests.mesh.worlds import UntracedWorld, only_via
 
 
 class Machine(Member):
@@ -41,7 +41,7 @@ class Machine(Member):
 
     def cli(self, *argv, input=None):
         """The simulator's console takes the place of the control socket."""
-        with patch("smeg.edges.serving.control_client.send", self._send):
+        with patch("smeg.edges.control.send", self._send):
             return CliRunner().invoke(main, argv, input=input, catch_exceptions=False)
 
     def _send(self, path, call, timeout):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.access.company import Company
 
 pytestmark = pytest.mark.slow

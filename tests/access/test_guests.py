@@ -4,7 +4,7 @@ import pytest
 
 from smeg.documents.keys import wireguard_text
 from tests.access.company import Company
-from tests.local.worlds import refusal
+from tests.mesh.worlds import refusal
 
 pytestmark = pytest.mark.slow
 GUEST = ("--lasts", "1d")

@@ -73,7 +73,7 @@ def test_a_forgotten_user_of_the_token_can_still_return():
 
 
 def test_a_token_with_more_users_than_a_list_holds_is_cancelled(monkeypatch):
-    monkeypatch.setattr("smeg.local.admin.implied_cancellations.MAX_LIST_ENTRIES", 0)
+    monkeypatch.setattr("actors.mesh.admin.implied_cancellations.MAX_LIST_ENTRIES", 0)
     token, admin, _, laptop, newcomer = with_token_of_deputy("--tag dev")
     admin.does("revoke", "host3", "--tag", "dev")
     assert_refused(newcomer, token)

@@ -2,11 +2,11 @@
 
 import pytest
 
+from actors.membership.admission import Admission
+from actors.mesh.admin import evicting
 from smeg.errors import LocalError
-from smeg.local.admin import evicting
-from smeg.membership.admission import Admission
 from tests.access.company import Company
-from tests.local.worlds import days_pass, only_via
+from tests.mesh.worlds import days_pass, only_via
 
 pytestmark = pytest.mark.slow
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from smeg.steps.owners import access_of
-from smeg.steps.people import extend_access
+from smeg.client.owners import access_of
+from smeg.client.people import extend_access
 from tests.access.company import Company
-from tests.local.admins_world import MESH
+from tests.mesh.admins_world import MESH
 
 pytestmark = pytest.mark.slow
 

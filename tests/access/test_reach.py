@@ -6,12 +6,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from smeg.acl.services import read_service
 from smeg.api import devices, invitations
 from smeg.api.guests import check_guest, first_rules
 from smeg.errors import LocalError
-from smeg.rules.services import read_service
 from tests.access.company import Company
-from tests.local.admins_world import MESH
+from tests.mesh.admins_world import MESH
 
 pytestmark = pytest.mark.slow
 
@@ -33,7 +33,7 @@ def world(monkeypatch):
             yield
             world.run(1)
 
-    monkeypatch.setattr("smeg.steps.rules_wait.poll_for", poll_for)
+    monkeypatch.setattr("smeg.client.rules_wait.poll_for", poll_for)
     return world
 
 
@@ -154,7 +154,7 @@ def test_an_offline_member_is_named_and_a_silent_one_prevents_the_invitation(wor
     admin, nas, _ = world.hosts
     world.cut_off(nas)
     with monkeypatch.context() as patch:
-        patch.setattr("smeg.steps.rules_wait.LOAD_TIMEOUT_SECONDS", 2)
+        patch.setattr("smeg.client.rules_wait.LOAD_TIMEOUT_SECONDS", 2)
         error = admin.refuses(*INVITE)
     assert "nas: no confirmation" in error["message"]
     assert "stays in force" in error["message"]

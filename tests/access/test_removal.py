@@ -8,7 +8,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.errors import LocalError
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from tests.access.company import Company
-from tests.local.added_devices import KEY
+from tests.mesh.added_devices import KEY
 
 pytestmark = pytest.mark.slow
 

@@ -7,7 +7,7 @@ import pytest
 from smeg import messages as m
 from smeg.documents.keys import wireguard_text
 from tests.access.company import Company
-from tests.local.worlds import refusal
+from tests.mesh.worlds import refusal
 
 pytestmark = pytest.mark.slow
 

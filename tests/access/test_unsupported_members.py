@@ -4,14 +4,14 @@ from types import SimpleNamespace
 
 import pytest
 
+from actors.control.reports.status.unsupported_members import unsupported_members
 from smeg import messages as m
-from smeg.answers.status.unsupported_members import unsupported_members
 from smeg.errors import LocalError
-from smeg.replacing import replace
 from smeg.sso.settings import Folders
 from smeg.sso.setup import find_warnings
+from smeg.util.replacing import replace
 from tests.access.company import Company
-from tests.local.admins_world import MESH
+from tests.mesh.admins_world import MESH
 
 pytestmark = pytest.mark.slow
 
@@ -38,7 +38,7 @@ def world(monkeypatch):
             yield
             world.run(1)
 
-    monkeypatch.setattr("smeg.steps.rules_wait.poll_for", poll_for)
+    monkeypatch.setattr("smeg.client.rules_wait.poll_for", poll_for)
     return world
 
 

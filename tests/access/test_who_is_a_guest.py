@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from smeg.local.setting_signer import SettingSigner
+from actors.mesh.setting_signer import SettingSigner
 from tests.access.company import Company
 
 pytestmark = pytest.mark.slow
@@ -123,8 +123,8 @@ def test_a_guests_device_is_removed_if_its_peer_does_not_get_the_tag(monkeypatch
     world = Company(2)
     admin, peer = world.hosts
     world.hire(peer)
-    monkeypatch.setattr("smeg.local.devices.remote_commands.change_tags", lambda *_: ((), []))
-    monkeypatch.setattr("smeg.steps.devices.GUEST_TAG_SECONDS", 0)
+    monkeypatch.setattr("actors.mesh.devices.remote_commands.change_tags", lambda *_: ((), []))
+    monkeypatch.setattr("smeg.client.devices.GUEST_TAG_SECONDS", 0)
     error = admin.refuses("device", "add", "phone", "--public-key", admin.new_key(), "--peer", peer.name, *GUEST)
     assert "withheld" in error["message"]
     world.run(2)

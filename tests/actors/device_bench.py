@@ -6,15 +6,14 @@ from collections.abc import Iterable
 from functools import cache
 from ipaddress import IPv6Address
 
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.runtime import Runtime
-from actors.runtimes.virtual import VirtualRuntime
-from actors.runtimes.wiring import ActorRegistry
-from actors.wireguard_device import InterfaceSettings, WireGuardDeviceActor
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.interface import Runtime
+from actors.runtime.virtual import VirtualRuntime
+from actors.runtime.wiring import ActorRegistry
+from actors.wireguard_device.actor import InterfaceSettings, WireGuardDeviceActor
 from scenarios.simulated.fakes import LiteralUnderlay
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -23,15 +22,9 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import Hooks
 from smeg.model.membership.members import Members
-from smeg.model.tunnels.interface import (
-    Backend,
-    InterfaceSpec,
-    InterfaceState,
-    Operation,
-    SetPeer,
-    WgPeer,
-)
-from smeg.replacing import replace
+from smeg.model.tunnels.interface import Backend, InterfaceSpec, InterfaceState, Operation, SetPeer, WgPeer
+from smeg.util.core import Message
+from smeg.util.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeStore
 
 HOME = MadeMesh("home")

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.wiring import MESH_ACTORS
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.wiring import MESH_ACTORS
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
-from smeg.core import Message
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError
 from smeg.model.tunnels.interface import Backend, InterfaceSpec
+from smeg.util.core import Message
 
 HB = 1.0
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.liveness.heartbeat import HeartbeatMessage
-from smeg.wire import PayloadKind, pack
+from smeg.wire.heartbeat import HeartbeatMessage
+from smeg.wire.payloads import PayloadKind, pack
 from tests.helpers.builders import MadeMesh
 
 HEARTBEAT, MEMBERSHIP = m.Channel.HEARTBEAT, m.Channel.MEMBERSHIP

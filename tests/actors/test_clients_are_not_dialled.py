@@ -9,14 +9,14 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+from actors.gossip.edges import dial_back
+from actors.gossip.edges.proven_endpoints import ProvenEndpoints
 from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.edges.gossip import dial_back
-from smeg.edges.gossip.proven_endpoints import ProvenEndpoints
 from smeg.edges.system.sockets import is_readable
-from smeg.schedule import Schedule
+from smeg.util.schedule import Schedule
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, Observer, Processes, at, members
 from tests.actors.watched_peers import processes as processes
 from tests.edges.transports import HOST, Outside, free_port, until

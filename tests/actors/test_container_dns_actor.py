@@ -11,8 +11,8 @@ import dns.query
 import pytest
 
 from actors.dns.container_actor import ContainerDnsActor
-from actors.runtimes.threads import ThreadedRuntime
-from actors.runtimes.wiring import ActorRegistry
+from actors.runtime.threads import ThreadedRuntime
+from actors.runtime.wiring import ActorRegistry
 from smeg import messages as m
 from tests.edges.resolvers import giving, records, resolver_factory, silent
 from tests.edges.transports import free_port

@@ -14,20 +14,20 @@ import pytest
 import zmq
 
 from actors.control.actor import LOADING_TIMEOUT, ControlActor
-from actors.runtimes.address import ActorKind, CurrentMessage
-from actors.runtimes.virtual import VirtualRuntime
-from actors.runtimes.wiring import ActorRegistry
+from actors.runtime.address import ActorKind, CurrentMessage
+from actors.runtime.virtual import VirtualRuntime
+from actors.runtime.wiring import ActorRegistry
 from smeg import messages as m
+from smeg.commands.protocol import Command, decode_reply, encode_request
 from smeg.config.configuration import defaults
-from smeg.control_protocol import Command, decode_reply, encode_request
-from smeg.core import Message
 from smeg.edges.system.sockets import discard_waiting
 from smeg.errors import Problem
-from smeg.interface.desired_state import desired_state
-from smeg.local.startup import Keys
 from smeg.model.membership.members import Members
+from smeg.model.membership.startup import Keys
+from smeg.paths.desired_state import desired_state
 from smeg.paths.view import View
-from smeg.replacing import replace
+from smeg.util.core import Message
+from smeg.util.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeStore
 
 HOME = MadeMesh("home")

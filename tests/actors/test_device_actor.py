@@ -13,29 +13,20 @@ from types import SimpleNamespace
 
 import pytest
 
-from actors import wireguard_device
+from actors.wireguard_device import actor as wireguard_device
+from actors.wireguard_device.core import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
+from actors.wireguard_device.interface import RETRY_AFTER, TEMPORARY_KEEPALIVE
 from smeg import messages as m
 from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import Route
 from smeg.edges.wireguard.dry_run import DryRunBackend
-from smeg.interface.controller import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
-from smeg.interface.interface import RETRY_AFTER, TEMPORARY_KEEPALIVE
-from smeg.interface.operations import difference
 from smeg.model.host_setup.hooks import Command, Hook, Hooks
 from smeg.model.membership.members import Members
-from smeg.model.tunnels.interface import (
-    AddRoute,
-    Backend,
-    InterfaceSpec,
-    PeerStats,
-    RemovePeer,
-    SetPeer,
-    Table,
-    WgPeer,
-)
-from smeg.paths.evidence.endpoint_search import WAKE_DELAY
-from smeg.replacing import replace
+from smeg.model.tunnels.interface import AddRoute, Backend, InterfaceSpec, PeerStats, RemovePeer, SetPeer, Table, WgPeer
+from smeg.model.tunnels.operations import difference
+from smeg.paths.endpoint_search import WAKE_DELAY
+from smeg.util.replacing import replace
 from tests.actors.device_bench import (
     CONFIGURED,
     FEW,
@@ -67,7 +58,7 @@ from tests.helpers.variations import long_cases
 def test_the_pause_between_plans_grows_with_the_members_and_the_last_change_counts(
     count: int, per_member: float, pause: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("smeg.interface.controller.PAUSE_PER_MEMBER", per_member)
+    monkeypatch.setattr("actors.wireguard_device.core.PAUSE_PER_MEMBER", per_member)
     bench = Bench(count)
     for number in range(1, 101):
         endpoint = HERE if number % 2 else THERE

@@ -8,10 +8,10 @@ import pytest
 
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
+from smeg.dns.index import MeshNames
 from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError
-from smeg.names.index import MeshNames
-from tests.local.worlds import UntracedWorld
+from tests.mesh.worlds import UntracedWorld
 
 pytestmark = pytest.mark.slow
 

@@ -11,14 +11,14 @@ import dns.query
 import dns.rcode
 import pytest
 
+from actors.dns.edges.exit_dns import MAX_PENDING
 from actors.dns.exit_actor import ExitDnsActor
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.threads import ThreadedRuntime
-from actors.runtimes.wiring import LISTENERS, ActorRegistry
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.threads import ThreadedRuntime
+from actors.runtime.wiring import LISTENERS, ActorRegistry
 from smeg import messages as m
-from smeg.core import Message
-from smeg.edges.serving.exit_dns import MAX_PENDING
+from smeg.util.core import Message
 from tests.edges.resolvers import giving, records, resolver_factory, silent
 from tests.edges.transports import free_port
 from tests.helpers.left_out import need_address

@@ -7,14 +7,14 @@ import dns.message
 import dns.rcode
 import pytest
 
-from actors.dns.forwarded_queries import MAX_REPEATS, ForwardedQueries
-from smeg.edges.dns import upstream
-from smeg.edges.dns.dns_forwarder import QUERY_TIMEOUT
-from smeg.edges.dns.upstream import VALID_FOR, Upstream
-from smeg.edges.serving.dns_server import ReceivedQuery
-from smeg.names.forwarding import ToUpstream
-from smeg.names.scopes import Scope
-from smeg.schedule import Schedule
+from actors.dns.edges import upstream
+from actors.dns.edges.dns_forwarder import QUERY_TIMEOUT
+from actors.dns.edges.dns_server import ReceivedQuery
+from actors.dns.edges.forwarded_queries import MAX_REPEATS, ForwardedQueries
+from actors.dns.edges.upstream import VALID_FOR, Upstream
+from actors.dns.forwarding import ToUpstream
+from actors.dns.scopes import Scope
+from smeg.util.schedule import Schedule
 from tests.edges.resolvers import failing, giving, records, resolver_factory, silent
 from tests.helpers.nodes import wait_for
 

@@ -12,7 +12,7 @@ import pytest
 from smeg import messages as m
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.actors.watched_peers import HOME, LIMITS, OBSERVER, PEER, Processes, at
 from tests.edges.transports import HOST, Outside
 from tests.helpers.builders import NodeStore

@@ -9,16 +9,16 @@ from contextlib import closing
 from select import select
 from types import SimpleNamespace
 
-from actors.gossip.heartbeats import HEARTBEAT, MAX_READS_PER_SECOND, PAUSE_SECONDS, UdpHeartbeats
+from actors.gossip.edges.heartbeat_format import mesh_hash, seal
+from actors.gossip.edges.heartbeats import HEARTBEAT, MAX_READS_PER_SECOND, PAUSE_SECONDS, UdpHeartbeats
+from actors.gossip.edges.udp_heartbeats import HeartbeatChannel
 from smeg import messages as m
-from smeg.edges.gossip.heartbeat_format import mesh_hash, seal
-from smeg.edges.gossip.udp_heartbeats import HeartbeatChannel
-from smeg.liveness.heartbeat import HeartbeatMessage
-from smeg.membership.address_book import AddressBook
-from smeg.wire import PayloadKind, unpack
+from smeg.paths.address_book import AddressBook
+from smeg.wire.heartbeat import HeartbeatMessage
+from smeg.wire.payloads import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port
+from tests.heartbeat.liveness_bench import CLIENT, EVERYBODY, MESH, changed
 from tests.helpers.nodes import GENEROUS
-from tests.liveness.liveness_bench import CLIENT, EVERYBODY, MESH, changed
 
 BEAT = HeartbeatMessage(1, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
 SO_TIMESTAMPNS = 35

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from actors.dns.edges.hosts_file import HostsFile
 from actors.dns.hosts_actor import CHECK_INTERVAL, HostsActor
-from actors.runtimes.threads import ThreadedRuntime
+from actors.dns.short_names import FORGET_AFTER, ShortNameOwners
+from actors.runtime.threads import ThreadedRuntime
 from smeg import messages as m
-from smeg.edges.dns.hosts_file import HostsFile
-from smeg.names.short_names import FORGET_AFTER, ShortNameOwners
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, members
 from tests.helpers.mesh_facts import facts_changed
 from tests.helpers.nodes import GENEROUS, wait_for
@@ -96,7 +96,7 @@ def test_the_own_name_is_no_clash_so_that_a_rename_leaves_no_note(names: Names) 
 
 
 def test_an_unwritable_file_is_tried_once_per_check(names: Names, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("smeg.names.zone.Zone.fqdn_entries", lambda _: [("wiki.example.org", ())])
+    monkeypatch.setattr("smeg.dns.zone.Zone.fqdn_entries", lambda _: [("wiki.example.org", ())])
     names.file.unlink()
     names.actor.settle(names.now + CHECK_INTERVAL)
     assert names.calls["write"] == 1

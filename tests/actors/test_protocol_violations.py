@@ -8,12 +8,12 @@ from contextlib import ExitStack
 
 import pytest
 
-from actors.gossip.violations import REPORT_SECONDS
+from actors.gossip.edges import curve
+from actors.gossip.edges.curve import CurveServer
+from actors.gossip.edges.violations import REPORT_SECONDS
 from smeg import messages as m
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import x25519_public
-from smeg.edges.gossip import curve
-from smeg.edges.gossip.curve import CurveServer
 from smeg.edges.system.sockets import is_readable
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, Observer, Processes, at, members
 from tests.edges.curve_pairs import Wire

@@ -6,7 +6,7 @@ import pytest
 
 from smeg import messages as m
 from smeg.model.tunnels.interface import PeerStats
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.actors.device_bench import HERE, HOME, PLAIN, Bench, members
 
 POLL = 1.0

@@ -6,17 +6,17 @@ from ipaddress import IPv6Network
 
 import pytest
 
-from actors.rules import RulesActor
-from actors.runtimes.virtual import VirtualRuntime
+from actors.acl.actor import RulesActor
+from actors.membership.snapshots import CLOCK_CHECK_SECONDS
+from actors.runtime.virtual import VirtualRuntime
 from smeg import messages as m
+from smeg.acl.nft_table import open_filter
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import wireguard_text
-from smeg.host.rules_filter import open_filter
-from smeg.membership.snapshots import CLOCK_CHECK_SECONDS
 from smeg.model.membership.members import Members
 from tests.helpers.builders import MadeMesh
 from tests.helpers.mesh_facts import facts_changed
-from tests.local.admins_world import MESH, AdminsWorld
+from tests.mesh.admins_world import MESH, AdminsWorld
 
 HOME = MadeMesh("home")
 PHONE_KEY = b"p" * 32

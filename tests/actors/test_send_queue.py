@@ -7,11 +7,11 @@ from random import Random
 
 import pytest
 
-from actors.gossip import send_queue
-from actors.gossip.catch_ups import FlushBarriers
-from actors.gossip.send_queue import SendQueue
+from actors.gossip.edges import send_queue
+from actors.gossip.edges.catch_ups import FlushBarriers
+from actors.gossip.edges.send_queue import SendQueue
 from smeg import messages as m
-from smeg.wire import PayloadKind, pack
+from smeg.wire.payloads import PayloadKind, pack
 from tests.actors.gossip_samples import CLIENTS, EVICTION, HEARTBEAT, MEMBERSHIP, MESH, RUMOUR, beat
 
 PEER = b"peer"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from actors.runtimes.address import ActorKind
-from actors.runtimes.virtual import VirtualRuntime
-from actors.store import RETRY_INTERVAL, StoreActor
+from actors.runtime.address import ActorKind
+from actors.runtime.virtual import VirtualRuntime
+from actors.store.actor import RETRY_INTERVAL, StoreActor
 from scenarios.simulated.fakes import MemoryDisk
 from smeg import messages as m
 from smeg.documents.signing import document_hash

@@ -8,12 +8,12 @@ from types import SimpleNamespace
 import pytest
 
 from actors.control.stuck_actors import CHECK_SECONDS, MAX_WAIT_SECONDS, StuckActors
-from actors.runtimes.address import ActorKind, CurrentMessage
-from actors.runtimes.threads import ThreadedRuntime
-from actors.runtimes.wiring import ActorRegistry
+from actors.runtime.address import ActorKind, CurrentMessage
+from actors.runtime.threads import ThreadedRuntime
+from actors.runtime.wiring import ActorRegistry
 from smeg import messages as m
 from smeg.edges.firewalls import nftables
-from smeg.schedule import Schedule
+from smeg.util.schedule import Schedule
 from tests.actors.thread_probe import Probe
 from tests.helpers.nodes import wait_for
 

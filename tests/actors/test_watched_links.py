@@ -12,12 +12,12 @@ from contextlib import closing
 
 import pytest
 
-from actors.gossip.outbox import HOLD_SECONDS
+from actors.gossip.edges.events import AddressReported, Reason
+from actors.gossip.edges.limits import Limits
+from actors.gossip.edges.outbox import HOLD_SECONDS
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.keys import x25519_public
-from smeg.edges.gossip.events import AddressReported, Reason
-from smeg.edges.gossip.limits import Limits
+from smeg.util.core import Message
 from tests.actors.watched_peers import (
     HOME,
     PEER,

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from actors.runtimes.address import ActorKind, Address
-from actors.runtimes.base import Actor
-from actors.runtimes.runtime import Runtime
-from actors.runtimes.virtual import VirtualHost
-from actors.runtimes.wiring import ActorRegistry
-from smeg.core import Message
+from actors.runtime.address import ActorKind, Address
+from actors.runtime.base import Actor
+from actors.runtime.interface import Runtime
+from actors.runtime.virtual import VirtualHost
+from actors.runtime.wiring import ActorRegistry
+from smeg.util.core import Message
 
 
 class Probe(Actor):

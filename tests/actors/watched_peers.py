@@ -14,15 +14,15 @@ import pytest
 import zmq
 
 from actors.gossip.actor import GossipActor
-from actors.runtimes.threads import ThreadedRuntime
+from actors.gossip.edges.limits import Limits
+from actors.runtime.threads import ThreadedRuntime
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
-from smeg.edges.gossip.limits import Limits
-from smeg.local.startup import Keys
 from smeg.model.membership.members import Members
+from smeg.model.membership.startup import Keys
+from smeg.util.core import Message
 from tests.edges.transports import HOST, fill
 from tests.helpers.builders import MadeMesh, Node, NodeStore
 from tests.helpers.nodes import GENEROUS
@@ -37,9 +37,9 @@ DAEMON = """
 import random, sys, time
 import zmq
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.limits import Limits
-from smeg.schedule import Schedule
-from smeg.edges.gossip.transport import Transport
+from actors.gossip.edges.limits import Limits
+from smeg.util.schedule import Schedule
+from actors.gossip.edges.transport import Transport
 from smeg.documents.keys import Secret
 
 curve, port, other, calls = sys.argv[1:]

@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
+from actors.alerts.actor import NotifyActor
 from actors.node.environment import ActorOnDemand
-from actors.notify import NotifyActor
-from actors.runtimes.address import ActorKind
+from actors.runtime.address import ActorKind
 from scenarios.simulated.simulation import Host, World
 from smeg.edges.disk.alerts_file import AlertsFiles
 from smeg.model.alerts.webhook import Attempt
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 URL = "https://hooks.example.org/secret-topic"
 MESH = "home"

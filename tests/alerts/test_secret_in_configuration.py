@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from smeg.client import bug_report
+from smeg.client.configuring import _changed_settings
 from smeg.config.configuration import parse
 from smeg.config.variables import with_variables
 from smeg.errors import LocalError
-from smeg.steps import bug_report
-from smeg.steps.configuring import _changed_settings
 
 URL = "https://user:secret@hooks.example.org/secret"
 

@@ -6,11 +6,11 @@ import json
 
 import pytest
 
-from smeg.alerts.sender import MeshState, Sender
+from actors.alerts.sender import MeshState, Sender
 from smeg.edges.disk.alerts_file import AlertsFiles
 from smeg.model.settings import service_addresses
 from smeg.model.settings.settings_in_force import SettingsInForce
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.alerts.simulated_senders import MESH, plug_in, restart, unplug
 from tests.helpers.simulated_service import Wiki
 

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from smeg.edges.serving.api_client import ApiClient
+from smeg.client.api_client import ApiClient
 from smeg.errors import LocalError
 from tests.edges.transports import free_port
 
@@ -39,6 +39,6 @@ def test_another_user_at_the_port_does_not_get_the_token(tmp_path):
 def test_the_error_of_another_service_is_reported(tmp_path, monkeypatch, body):
     (tmp_path / "token").write_text("t" * 43)
     connection = Mock(getresponse=lambda: Mock(status=404, read=lambda: body))
-    monkeypatch.setattr("smeg.edges.serving.api_client.HTTPConnection", Mock(return_value=connection))
+    monkeypatch.setattr("smeg.client.api_client.HTTPConnection", Mock(return_value=connection))
     with socket.create_server(("127.0.0.1", 0)) as listening:
         assert error_of(listening.getsockname()[1], tmp_path / "token") == "api-failed"

@@ -112,7 +112,7 @@ def test_a_phone_searches_in_the_configured_dns_zone(
 ) -> None:
     config = tmp_path / "node.yaml"
     config.write_text("dnsZone: office\n")
-    monkeypatch.setattr("smeg.steps.configuring.default_config_file", lambda: config)
+    monkeypatch.setattr("smeg.client.configuring.default_config_file", lambda: config)
     daemon.answers["plan"] = {"mesh": {"name": "paris"}, "mtu": 1420}
     daemon.answers["add-static"] = {"name": "phone", "address": "fd00::2", "expires": 1}
     _, phone = api.ask("POST", f"{MESH}/devices", {"name": "phone", "dns": ["fd00::1"]})

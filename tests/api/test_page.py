@@ -15,8 +15,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from smeg.dns_labels import label, readable
 from smeg.errors import LocalError, Problem
+from smeg.util.dns_labels import label, readable
 from tests.api.api_service import Service, api_service
 from tests.api.canned_meshes import alone, many, node_id, twenty
 from tests.api.pages import choose, open_rules, open_tab, opened, press, row, rules_text, until, wait_for_message

@@ -22,7 +22,7 @@ VERBOSE = {"PYTHONVERBOSE": "1"}
 # The helper is a fork of the daemon, so it starts with the modules that are loaded at this call.
 UNTIL_THE_FORK = """
 import sys
-from smeg.edges.as_root import privilege_separation
+from actors.root_helper import privilege_separation
 from actors.program import main
 privilege_separation.separate_privileges = lambda *arguments: sys.exit("forked")
 main()

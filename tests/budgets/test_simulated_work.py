@@ -8,9 +8,9 @@ from collections.abc import Callable
 import pytest
 
 from scenarios.simulated.simulation import Host, World
-from smeg.core import Message
 from smeg.messages import DocumentsLearned, FactsChanged, InterfaceApplied, MembersChanged, Received, Request, Tick
-from smeg.wire import PayloadKind
+from smeg.util.core import Message
+from smeg.wire.payloads import PayloadKind
 from tests.budgets.judging import check
 from tests.helpers.variations import long_cases
 

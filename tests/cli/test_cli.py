@@ -21,8 +21,8 @@ import pytest
 from click.testing import CliRunner
 
 import smeg.cli
+from actors.control.reports.status_cache import STATES
 from smeg import __version__
-from smeg.answers.status_cache import STATES
 from smeg.cli.daemon.service import service
 from smeg.cli.main import main
 from smeg.cli.sections import first_sentence, subcommands
@@ -41,7 +41,7 @@ SLOW = (
     "jmespath",
     "pykka",
     "smeg.config.configuration",
-    "smeg.answers.graph.topology",
+    "smeg.client.graph.topology",
     "smeg.cli.setup.up",
     "pyroute2",
     "rich",
@@ -351,7 +351,7 @@ def test_a_user_asks_the_daemon_in_its_own_runtime_folder() -> None:
     script = """
 import os, sys
 from pathlib import Path
-from smeg.edges.serving.control_client import default_socket
+from smeg.edges.control import default_socket
 os.setuid(int(sys.argv[1]))
 print(default_socket())
 """

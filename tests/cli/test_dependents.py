@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.steps.dependents import dependency_warnings
+from smeg.client.dependents import dependency_warnings
 
 OWN = {"node": "own", "name": "own"}
 OFFICE = "192.168.1.0/24"

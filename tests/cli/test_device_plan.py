@@ -4,14 +4,14 @@ from ipaddress import ip_network
 
 import pytest
 
-from smeg.dns_labels import label
+from smeg.client.device_file_names import BACKUP_SUFFIX, file_name, is_valid_file_name
+from smeg.client.device_plan import plan_files
+from smeg.client.device_warnings import endpoint_warnings, notes, other_warnings
 from smeg.edges.device_host import search_domains
 from smeg.errors import LocalError
 from smeg.model.devices.files import MAX_NETWORKS, FileOptions
-from smeg.replacing import replace
-from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name, is_valid_file_name
-from smeg.steps.device_plan import plan_files
-from smeg.steps.device_warnings import endpoint_warnings, notes, other_warnings
+from smeg.util.dns_labels import label
+from smeg.util.replacing import replace
 
 HOME, OFFICE, GARAGE, LARGE = "192.168.1.0/24", "192.168.2.0/24", "192.168.4.0/24", "172.16.0.0/16"
 MESH, RANGE, RESOLVER = "10.98.0.0/16", "10.201.0.0/24", "203.0.113.53"

@@ -17,12 +17,12 @@ from click.testing import CliRunner, Result
 
 from smeg.cli.main import main
 from smeg.cli.settings import CliSettings
+from smeg.client.devices import new_device
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text, x25519_public
 from smeg.errors import LocalError
 from smeg.model.devices.device_list import NEVER
 from smeg.model.devices.files import best_endpoint
-from smeg.steps.devices import new_device
 from tests.helpers.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh, fresh_address
 from tests.helpers.nodes import GENEROUS, wait_for, wait_for_value
 from tests.helpers.qr_codes import BLACK, WHITE, draw_terminal, scanned

@@ -13,8 +13,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from smeg.client.wg_quick import wg_quick
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
-from smeg.interface.wg_quick import wg_quick
 from tests.cli.commands import LONG, process, run
 from tests.helpers.canned_daemon import CannedDaemon
 

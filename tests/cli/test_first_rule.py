@@ -8,10 +8,10 @@ import pty
 
 import pytest
 
+from smeg.acl.parser import read
 from smeg.cli.access.rules import _EXAMPLE
 from smeg.cli.access.rules_preview import show_changes
 from smeg.errors import Problem
-from smeg.rules.parser import read
 from tests.cli.commands import STEP, WHY, process, read_terminal, run
 
 CHECKED = {"mistakes": [], "warnings": [], "changes": [], "unable": [], "moved": [], "blocks_everything": False}

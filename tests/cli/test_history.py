@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.membership.history_entry import HistoryEvent
+from smeg.crdt.history_entry import HistoryEvent
 from smeg.model.settings.setting_kinds import KINDS
 from tests.cli.commands import on_terminal, run
 from tests.helpers.canned_daemon import CannedDaemon

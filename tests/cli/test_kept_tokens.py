@@ -3,8 +3,8 @@
 import pytest
 
 from smeg.cli.membership import token_cache
+from smeg.client.codes.short_codes import Code
 from smeg.documents.endpoints import Endpoint
-from smeg.local.codes.short_codes import Code
 
 CODE = Code(7, "some-words", Endpoint("192.0.2.7", 51820))
 

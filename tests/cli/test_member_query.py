@@ -13,8 +13,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg.cli.legacy_syntax import NOW_POSITIONAL, REMOVED_OPTIONS, translate_legacy_syntax
+from smeg.client.member_query import search
 from smeg.errors import LocalError, Problem
-from smeg.steps.member_query import search
 from tests.cli.commands import ALL_COMMANDS, run
 from tests.helpers.canned_daemon import CannedDaemon
 

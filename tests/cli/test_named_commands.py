@@ -63,7 +63,11 @@ def test_commands_and_pages_in_messages_and_help_texts_exist() -> None:
             if not RELEVANT.search(text):
                 continue
             pages |= set(re.findall("smeg-cli manual ([a-z-]+)", text))
-            if file.is_relative_to(ROOT / "smeg") and each not in docstrings and re.search(r"docs/[a-z/-]+\.md", text):
+            if (
+                not file.is_relative_to(ROOT / "scenarios")
+                and each not in docstrings
+                and re.search(r"docs/[a-z/-]+\.md", text)
+            ):
                 wrong.append(f"{file.relative_to(ROOT)}: {text}: only a copy of the repository has this page")
             for program, words in calls("\n".join(re.findall(r"`([^`]+)`", text))):
                 if problem := mistake(program, words):

@@ -53,7 +53,7 @@ def test_up_pings_each_of_the_members_that_share_a_name(daemon: CannedDaemon, mo
     )
     monkeypatch.setattr(up, "local_addresses", lambda: [])
     monkeypatch.setattr(up, "await_names", lambda *_: [])
-    monkeypatch.setattr("smeg.steps.overlay.ping_once", lambda *_: 0.01)
+    monkeypatch.setattr("smeg.client.overlay.ping_once", lambda *_: 0.01)
     mesh = {"name": "home", "id": "p" * 32, "state": "active"}
     members = [{"name": "pi", "address": f"fd00::{n}", "state": "alive"} for n in (7, 8)]
     daemon.answers |= {"status": STATUS, "list-meshes": {"meshes": [mesh]}, "members": {"members": members}}

@@ -1,6 +1,6 @@
 """The output of `smeg-cli ping` at a terminal."""
 
-from smeg.steps.pings import without_repeats
+from smeg.client.pings import without_repeats
 
 
 def test_an_error_is_shown_once_for_each_outage_and_every_reply_is_shown():

@@ -6,14 +6,14 @@ import time
 
 import pytest
 
-from smeg.steps.polling import interruptible_sleep
+from smeg.client.polling import interruptible_sleep
 from tests.cli.commands import LONG, ROOT
 
 # A signal that another thread receives does not wake the main thread, like one that arrives just before the system
 # call. With this switch interval, the other thread runs only once the main thread sleeps.
 INTERRUPTED_SLEEP = """
 import signal, sys, threading
-from smeg.steps.polling import interruptible_sleep
+from smeg.client.polling import interruptible_sleep
 
 sys.setswitchinterval(1000)
 ready = threading.Event()

@@ -68,7 +68,7 @@ def test_the_new_address_is_noticed_however_the_mesh_was_named(daemon: CannedDae
 
 
 def test_members_with_the_same_name_are_all_pinged(daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("smeg.steps.overlay.ping_once", lambda address, *_: 0.01 if address == "fd00::8" else None)
+    monkeypatch.setattr("smeg.client.overlay.ping_once", lambda address, *_: 0.01 if address == "fd00::8" else None)
     daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2"}
     daemon.answers["list-meshes"] = {"meshes": [{"id": "p" * 32, "name": "paris", "address": "fd00::3"}]}
     daemon.answers["members"] = {"members": [{"name": "pi", "address": f"fd00::{n}", "state": "alive"} for n in (7, 8)]}

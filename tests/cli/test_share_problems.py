@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.steps.sharing import mentions_subnet
+from smeg.client.sharing import mentions_subnet
 
 
 @pytest.mark.parametrize(

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from smeg.client.share_warnings import share_warnings
 from smeg.model.host_setup.kernel_routing import ListedRoute
-from smeg.steps.share_warnings import share_warnings
 from tests.cli.commands import LONG, process, read_terminal, run
 from tests.cli.share_answers import OFFICE, answer, asked, row
 from tests.helpers.canned_daemon import CannedDaemon

@@ -7,8 +7,8 @@ import re
 import pytest
 
 from smeg.cli.network_parameters import mesh_ipv4_network
+from smeg.client import sharing
 from smeg.errors import Problem
-from smeg.steps import sharing
 from tests.cli.commands import run
 from tests.cli.share_answers import OFFICE, answer, asked, row
 from tests.helpers.canned_daemon import CannedDaemon

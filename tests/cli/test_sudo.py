@@ -7,10 +7,10 @@ from collections import defaultdict
 
 import pytest
 
-from smeg.answers.doctor.port_check import firewall_of_commands
 from smeg.cli.daemon import service_start
 from smeg.cli.setup.up import _show_next_steps
 from smeg.cli.sudo import with_sudo_in_text
+from smeg.client.doctor.port_check import firewall_of_commands
 from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 

@@ -145,7 +145,7 @@ def test_a_token_file_that_is_not_there_is_named(daemon: CannedDaemon, tmp_path:
 
 def test_a_code_is_not_used_up_where_no_daemon_can_take_its_token(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     used: list[object] = []
-    monkeypatch.setattr("smeg.steps.joining.fetch_token", used.append)
+    monkeypatch.setattr("smeg.client.joining.fetch_token", used.append)
     for command in ("join-mesh", "up"):
         result = CliRunner().invoke(main, ["--socket", str(path), command, "7-amber-fox@192.0.2.1"])
         assert (result.exit_code, used) == (1, [])

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from smeg.client.devices import undo_add
 from smeg.errors import LocalError
-from smeg.steps.devices import undo_add
 from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 

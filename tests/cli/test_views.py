@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.cli.output import sanitise
-from smeg.text_decoding import without_shaping
+from smeg.util.text_decoding import without_shaping
 from tests.cli.commands import LONG, MEMBER, ROUTE, STATUS, WHY, on_terminal, process, run
 from tests.helpers.canned_daemon import CannedDaemon
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.steps.exits import check_not_withheld
+from smeg.client.exits import check_not_withheld
 from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 

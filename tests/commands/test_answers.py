@@ -11,7 +11,7 @@ import pytest
 
 from smeg.commands.catalogue import COMMANDS, find
 from smeg.commands.declaration import Command
-from smeg.edges.serving.control_client import call
+from smeg.edges.control import call
 from smeg.errors import LocalError
 from tests.commands.sample_requests import requests
 from tests.helpers.loopback import Daemon, daemon_factory

@@ -10,9 +10,9 @@ from typing import Any, get_args, get_origin, is_typeddict
 
 import pytest
 
+from actors.control.reports.queries import QUERIES
 from actors.node import commands
 from actors.node.overrides import OVERRIDE_HANDLERS
-from smeg.answers.queries import QUERIES
 from smeg.commands.catalogue import COMMANDS, find
 from smeg.commands.checking import Field, fields_of, validate_arguments
 from smeg.commands.declaration import Command
@@ -29,7 +29,7 @@ BY_THE_ACTOR_ITSELF = {"metrics", "exit-check", "history", "evicted", "accept-lo
 @each_command
 def test_the_actor_that_answers_has_a_function_for_it(command: Command[Any, Any]) -> None:
     functions = {"control": QUERIES, "node": commands.HANDLERS, "host": OVERRIDE_HANDLERS}
-    # tests/local/test_carrying_out.py looks for the functions of the Mesh actor.
+    # tests/mesh/test_carrying_out.py looks for the functions of the Mesh actor.
     assert command.name in BY_THE_ACTOR_ITSELF or command.actor == "mesh" or command in functions[command.actor]
     assert find(command.name, dict.fromkeys(command.selected_by)) is command
 

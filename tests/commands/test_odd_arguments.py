@@ -13,7 +13,7 @@ import zmq
 
 from smeg.commands.catalogue import COMMANDS, find
 from smeg.commands.checking import fields_of
-from smeg.control_protocol import decode_reply
+from smeg.commands.protocol import decode_reply
 from smeg.errors import Problem
 from tests.commands.sample_requests import requests
 from tests.helpers.loopback import TRACEBACK, Daemon, daemon_factory, form_mesh

@@ -24,7 +24,7 @@ from smeg.config.values import endpoint, listening_endpoint, prefix_rule, prefix
 from smeg.config.writing import commented_template, value_text
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import parse_command
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 BASE = defaults("host", True, {})
 OLD = """\

@@ -7,7 +7,7 @@ import pytest
 
 from smeg.config.configuration import parse
 from smeg.errors import LocalError
-from smeg.text_decoding import decode
+from smeg.util.text_decoding import decode
 
 NBSP, ZERO_WIDTH = "\u00a0", "\u200b"
 SAME = {

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from smeg.acl.parser import read as read_rules
 from smeg.cli.main import main
 from smeg.config.reading import read
-from smeg.rules.parser import read as read_rules
 
 SECRET = "c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0c2U="
 FILES = {

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
+from actors.host.plan import host_settings
 from actors.node.exit_overrides import exit_off_notes
 from actors.node.overrides import OVERRIDE_HANDLERS
 from smeg.commands.catalogue import find
 from smeg.config.configuration import Config, parse
 from smeg.errors import LocalError
-from smeg.host.plan import host_settings
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 PARIS = "p" * 52
 OFFICE = {"network": "10.1.0.0/24", "site": "node", "translated": True}

@@ -8,7 +8,7 @@ import pytest
 
 from smeg.config.configuration import parse
 from smeg.config.editing import with_mesh_key
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 @pytest.mark.parametrize(

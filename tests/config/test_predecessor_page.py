@@ -6,9 +6,9 @@ import re
 from pathlib import Path
 
 from smeg.cli.legacy_syntax import NOW_POSITIONAL, REMOVED_OPTIONS, RENAMED_COMMANDS
+from smeg.client.member_query import SMEGD_FIELDS
 from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.predecessor import RENAMED
-from smeg.steps.member_query import SMEGD_FIELDS
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "reference/comparison.md").read_text()

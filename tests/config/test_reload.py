@@ -20,8 +20,8 @@ from hypothesis import strategies as st
 from actors.daemon import production_environment
 from actors.node.factory import ActorFactory
 from actors.node.reloading import outdated_actors
-from actors.runtimes.address import ActorKind
-from actors.runtimes.virtual import VirtualRuntime
+from actors.runtime.address import ActorKind
+from actors.runtime.virtual import VirtualRuntime
 from smeg import messages as m
 from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
@@ -31,13 +31,13 @@ from smeg.documents.keys import Secret, node_key
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.model.storage.stored_mesh import StoredMesh
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.config.samples import ALL
 from tests.helpers.builders import QUICK
 from tests.helpers.left_out import need_address
 from tests.helpers.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh
 from tests.helpers.nodes import wait_for
-from tests.routing.routed_meshes import BRIDGE, PLAIN, Meshes
+from tests.routing_table.routed_meshes import BRIDGE, PLAIN, Meshes
 
 BASE = defaults("node", True, {})
 NEEDS_RESTART = {key.name for key in KEYS if key.restart}

@@ -14,14 +14,14 @@ from typing import Any
 
 import networkx
 
+from actors.control.reports.shared.mesh_view import MeshView
 from scenarios.simulated.packets import End, Packets, Walk
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
-from smeg.answers.shared.mesh_view import MeshView
-from smeg.core import Message
 from smeg.model.routes.advertised_routes import MAX_HOPS
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
+from smeg.util.core import Message
 
 ALL_PAIRS = 150
 """Addresses up to which every pair is checked."""

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Mapping
 
 from scenarios.real.hosts import Host, Process
-from smeg.host.own_pings import ECHO_ID
+from smeg.wire.own_pings import ECHO_ID
 from tests.daemons import capture
 from tests.daemons.capture import READY, Seen
 from tests.helpers.nodes import wait_for

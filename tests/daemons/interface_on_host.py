@@ -18,9 +18,9 @@ from typing import Any, NoReturn
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
 from smeg.edges.wireguard.backends import open_backend
-from smeg.interface.operations import difference
 from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState, WgPeer
-from smeg.replacing import replace
+from smeg.model.tunnels.operations import difference
+from smeg.util.replacing import replace
 from tests.edges.interfaces import set_rules
 
 PORT = 51820

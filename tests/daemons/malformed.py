@@ -8,11 +8,11 @@ from base64 import b64decode
 from collections.abc import Iterator
 from contextlib import ExitStack
 
+from actors.gossip.edges.limits import Limits
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, x25519_public
-from smeg.edges.gossip.limits import Limits
 from smeg.messages import Channel
-from smeg.wire import PayloadKind, pack
+from smeg.wire.payloads import PayloadKind, pack
 from tests.edges.transports import Outside, until
 from tests.helpers.loopback import GOSSIP_PORT, Daemon
 

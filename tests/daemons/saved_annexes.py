@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from actors.membership.core import Membership
 from scenarios.simulated.simulation import Host
-from smeg.membership.core import Membership
 from tests.daemons.simulated import core
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TypeVar
 
+from actors.membership.core import Membership
 from scenarios.simulated.simulation import Host, World
-from smeg.membership.core import Membership
 
 A = TypeVar("A")
 HB = 1.0

@@ -6,10 +6,10 @@ from functools import partial
 import pytest
 
 from smeg.api.daemon import Daemon
-from smeg.edges.gossip.long_code_client import fetch_boxes, redeem_long_code
-from smeg.local.codes.short_codes import parse_code
-from smeg.steps.devices import new_device
-from smeg.steps.join_codes import new_join_code
+from smeg.client.codes.long_code_client import fetch_boxes, redeem_long_code
+from smeg.client.codes.short_codes import parse_code
+from smeg.client.devices import new_device
+from smeg.client.join_codes import new_join_code
 from tests.daemons.admin_behind_nat import laptop_web_and_newcomer
 from tests.helpers.nodes import all_at_once, wait_for
 

@@ -53,6 +53,6 @@ def test_the_check_refuses_an_exposed_file_on_a_shared_volume(tmp_path: Path, mo
     (private / "node.yaml").write_text(f"stateDir: {tmp_path}\n")
     monkeypatch.setattr("os.geteuid", lambda: 0)
     monkeypatch.setattr("actors.node.config_file.belongs_to_daemon", lambda path: path == private)
-    monkeypatch.setattr("smeg.edges.serving.known_meshes.known_meshes", lambda _: None)
+    monkeypatch.setattr("smeg.edges.known_meshes.known_meshes", lambda _: None)
     with pytest.raises(LocalError, match="root cannot trust it"):
         ConfigFile(private / "node.yaml", environ={}).check()

@@ -7,8 +7,8 @@ from ipaddress import IPv6Network
 
 import pytest
 
-from actors.runtimes.address import ActorKind
-from actors.runtimes.wiring import MESH_ACTORS
+from actors.runtime.address import ActorKind
+from actors.runtime.wiring import MESH_ACTORS
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey

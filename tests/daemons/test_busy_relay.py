@@ -13,7 +13,7 @@ from tests.helpers.nodes import Node, all_at_once, form_mesh, make_world, wait_f
 BLOCKABLE = """
 import os, sys
 from actors.program import main
-from smeg.interface.interface import Interface
+from actors.wireguard_device.interface import Interface
 
 def blockable(self, wanted, apply=Interface.apply):
     if os.path.exists("/run/home/block"):

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from actors.wireguard_device import WireGuardDeviceActor
+from actors.wireguard_device.actor import WireGuardDeviceActor
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.errors import LocalError

@@ -6,13 +6,13 @@ from collections.abc import Iterable
 
 import pytest
 
+from actors.membership.core import Membership
+from actors.mesh.record import COUNTER_JUMP
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import NodeKey
-from smeg.local.record import COUNTER_JUMP
-from smeg.membership.core import Membership
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.daemons.simulated import HB, all_see, core, cut, digests, world
-from tests.local.worlds import UntracedWorld
+from tests.mesh.worlds import UntracedWorld
 
 pytestmark = pytest.mark.slow
 

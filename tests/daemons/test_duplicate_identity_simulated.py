@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
+from actors.mesh.identity.duplicate_identity import RESUME_AFTER
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import Secret
 from smeg.errors import LocalError
-from smeg.local.identity.duplicate_identity import RESUME_AFTER
-from smeg.replacing import replace
-from smeg.wire import PayloadKind
+from smeg.util.replacing import replace
+from smeg.wire.payloads import PayloadKind
 from tests.daemons.simulated import HB, problems
 
 ROLES = pytest.mark.parametrize("role", ["peer", "client"])

@@ -12,8 +12,8 @@ import pytest
 
 from smeg.documents.keys import NodeKey
 from smeg.model.routes.load_balancing import choose_exit, shards
+from smeg.model.routes.probing import FAILURE_THRESHOLD, PROBE_INTERVAL, RECOVERED_AFTER, TIMEOUT
 from smeg.model.tunnels.interface import DIRECT_MARK
-from smeg.routing.probing import FAILURE_THRESHOLD, PROBE_INTERVAL, RECOVERED_AFTER, TIMEOUT
 from tests.daemons.real_meshes import SETTLES, SOON
 from tests.daemons.two_uplinks import EXITS, MESH, NEAR, SHARD_BITS, SITES, TwoUplinks
 from tests.helpers.nodes import make_world, wait_for, wait_for_value, wait_until_all_alive

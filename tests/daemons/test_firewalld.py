@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from scenarios.real.hosts import Host
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.edges.gateway import DNS_PORT, HOME, OFFICE, WORK, Gateway, address, network, opening
 from tests.helpers.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 

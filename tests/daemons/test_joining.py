@@ -6,14 +6,14 @@ import re
 
 import pytest
 
+from actors.membership.core import Membership
 from scenarios.simulated.simulation import Host
 from smeg import messages as m
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
-from smeg.membership.core import Membership
 from tests.daemons.refusals import refuse
 from tests.daemons.simulated import core, cut, world
-from tests.local.worlds import UntracedWorld
+from tests.mesh.worlds import UntracedWorld
 
 
 def test_a_token_that_was_used_up_is_refused() -> None:

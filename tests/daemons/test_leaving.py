@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from actors.wireguard_device import WireGuardDeviceActor
+from actors.membership.core import Membership
+from actors.wireguard_device.actor import WireGuardDeviceActor
 from smeg import messages as m
 from smeg.errors import LocalError
-from smeg.membership.core import Membership
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.daemons.simulated import HB, core, problems, world
 from tests.helpers.established_mesh import EstablishedMesh
 

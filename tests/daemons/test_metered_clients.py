@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.local.worlds import UntracedWorld
+from tests.mesh.worlds import UntracedWorld
 
 
 def test_a_client_on_a_metered_line_may_be_silent_for_longer_than_another() -> None:

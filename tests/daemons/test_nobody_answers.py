@@ -15,15 +15,15 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
+from actors.mesh.authority import Authority
+from actors.mesh.contact_attempts import JOIN_GIVE_UP_AFTER as JOIN_PATIENCE
+from actors.mesh.mesh_creation import create_mesh
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, x25519_public
 from smeg.documents.tokens import Contact
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk.keyfiles import read_secret
 from smeg.errors import LocalError, Problem
-from smeg.local.authority import Authority
-from smeg.local.contact_attempts import JOIN_GIVE_UP_AFTER as JOIN_PATIENCE
-from smeg.local.mesh_creation import create_mesh
 from tests.helpers.loopback import (
     GOSSIP_PORT,
     TRACEBACK,

@@ -9,9 +9,9 @@ from smeg.model.addressing.ipv4 import mapped
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.daemons.saved_annexes import annexes
-from tests.local.worlds import UntracedWorld
+from tests.mesh.worlds import UntracedWorld
 
 OFFICE = IPv4Network("192.168.1.0/24")
 EXIT = RoutePolicy(frozenset({DEFAULT_ROUTE}), ipv4=True)

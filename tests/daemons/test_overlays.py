@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from smeg.paths.agreements.direct_paths import PROBE_TIMEOUT
+from actors.paths.direct_paths import PROBE_TIMEOUT
 from tests.daemons.clients import MESH, Clients
 from tests.daemons.firewall_rules import NOTHING_FROM
 from tests.helpers.nodes import make_world, wait_for

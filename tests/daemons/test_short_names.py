@@ -8,7 +8,7 @@ import signal
 
 import pytest
 
-from smeg.edges.dns.short_names import search_domains
+from actors.dns.edges.short_names import search_domains
 from tests.daemons.fresh import fresh
 from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
 

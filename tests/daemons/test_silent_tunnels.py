@@ -8,7 +8,7 @@ import time
 import pytest
 
 from smeg.documents.keys import Secret, x25519_public
-from smeg.paths.evidence.initiation import ENTROPY_BYTES, initiation
+from smeg.paths.initiation import ENTROPY_BYTES, initiation
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
 

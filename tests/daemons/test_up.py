@@ -9,8 +9,8 @@ from collections.abc import Iterator
 import pytest
 
 from scenarios.real.hosts import World
+from smeg.client.remote.machine import MachineInfo
 from smeg.edges.system.installation import installer_text
-from smeg.steps.remote.machine import MachineInfo
 from tests.daemons.fresh import fresh
 from tests.daemons.typing_up import cli
 from tests.helpers.nodes import ask_daemon, make_world, wait_for

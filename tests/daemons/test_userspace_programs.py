@@ -13,7 +13,7 @@ from zipfile import ZipFile
 
 import pytest
 
-from smeg.edges.netstack.inbound import MAX_PER_SOURCE
+from actors.userspace.edges.inbound import MAX_PER_SOURCE
 from smeg.edges.netstack.streams import reset_at_close
 from tests.daemons.conversations import by_connect, by_socks, connect, finish_closing, listen, play, read_to_end
 from tests.daemons.fresh import fresh

@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from actors.gossip.edges.key_queries import QUERY, open_answer
 from smeg.documents.tokens import read_token
-from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY, open_answer
+from smeg.wire.code_queries import GREETING_BYTES
 from tests.helpers.left_out import need
 from tests.helpers.loopback import GOSSIP_PORT, Daemon, daemon_factory, fresh_address
 from tests.helpers.nodes import GENEROUS, Node, make_world, wait_for

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from smeg.steps import port_probe
+from smeg.client import port_probe
 from tests.daemons.lans import plug
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, make_world, start_mesh, wait_for

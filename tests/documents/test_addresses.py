@@ -23,7 +23,7 @@ from smeg.documents.addresses import (
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import NodeKey, Secret, check_ed25519, from_wireguard_text, node_key
 from smeg.errors import RemoteError
-from smeg.interface.interface_names import interface_name
+from smeg.model.tunnels.interface_names import interface_name
 from tests.documents.vectors import NOT_CANONICAL, SMALL_ORDER, vectors
 from tests.helpers.builders import QUICK, secret
 

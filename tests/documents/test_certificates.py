@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.crdt.chain import EXTRA_CREDENTIALS, Chain, MissingDocuments
 from smeg.documents.certificates import (
     ALL_PREFIXES,
     Certificate,
@@ -23,8 +24,7 @@ from smeg.documents.keys import NodeKey, node_key, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.documents.signing import Document
 from smeg.errors import RemoteError
-from smeg.membership.chain import EXTRA_CREDENTIALS, Chain, MissingDocuments
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.builders import DAY, QUICK, VERIFIER, WALL, Invite, MadeMesh, Node, advertised, grant, secret
 
 MESH = MadeMesh("certificates")

@@ -27,7 +27,7 @@ from smeg.errors import LocalError, RemoteError
 from smeg.messages import Request
 from smeg.model.storage.stored_mesh import StoredMesh
 from tests.helpers.builders import QUICK, MadeMesh, record_of
-from tests.local.worlds import UntracedWorld
+from tests.mesh.worlds import UntracedWorld
 
 MESH = "demo"
 FOUNDER = MadeMesh("cards").founder()

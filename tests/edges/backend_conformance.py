@@ -16,15 +16,9 @@ from collections.abc import Callable, Mapping
 from ipaddress import IPv6Network
 
 from smeg.documents.keys import x25519_public
-from smeg.interface.operations import difference
-from smeg.model.tunnels.interface import (
-    InterfaceState,
-    RemovePeer,
-    SetInterface,
-    SetPeer,
-    WgPeer,
-)
-from smeg.replacing import replace
+from smeg.model.tunnels.interface import InterfaceState, RemovePeer, SetInterface, SetPeer, WgPeer
+from smeg.model.tunnels.operations import difference
+from smeg.util.replacing import replace
 from tests.edges.host_checks import KERNEL, REAL, USERSPACE
 from tests.edges.interfaces import (
     HERE,

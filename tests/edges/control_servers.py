@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from smeg.edges.gossip.zmtp import COMMAND, GREETING, METADATA, encode_frame
+from actors.gossip.edges.zmtp import COMMAND, GREETING, METADATA, encode_frame
 
 ROOT = Path(__file__).parents[2]
 LONG = 60.0
@@ -21,7 +21,7 @@ SERVE = """
 import grp, os, sys
 from pathlib import Path
 import zmq, orjson, smeg.edges.disk.lock
-from smeg.edges.serving.control import ControlServer
+from actors.control.edges.server import ControlServer
 group = sys.argv[3]
 if group:
     os.setgroups([grp.getgrnam(group).gr_gid])

@@ -5,8 +5,8 @@ from __future__ import annotations
 import socket
 from contextlib import suppress
 
+from actors.gossip.edges.curve import CurveClient, CurveServer, CurveSession, Stage
 from smeg.documents.keys import x25519_public
-from smeg.edges.gossip.curve import CurveClient, CurveServer, CurveSession, Stage
 from tests.helpers.builders import secret
 
 CLIENT, SERVER = secret("client"), secret("server")

@@ -16,9 +16,13 @@ from typing import NamedTuple
 
 import orjson
 
+from actors.host.edges.kill_switch import rearm_kill_switch, restore_after_boot
+from actors.host.edges.sysctl_manager import SysctlManager
+from actors.membership.recovery import Recovery
 from actors.node.config_file import ConfigFile
 from smeg.api.sign_ins import SignIns
 from smeg.api.token_file import read_or_create_token
+from smeg.crdt.document_store import DocumentStore
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.signing import document_hash
 from smeg.documents.verifier import Verifier
@@ -30,18 +34,14 @@ from smeg.edges.disk.mesh_folder import MeshFolder
 from smeg.edges.disk.restored_name import write_restored_name
 from smeg.edges.disk.short_names_file import load_bindings, write_bindings
 from smeg.edges.disk.store import Store
-from smeg.edges.host_setup.kill_switch import rearm_kill_switch, restore_after_boot
-from smeg.edges.host_setup.sysctl_manager import SysctlManager
 from smeg.edges.underlay.proxy_password import save_password, saved_password
 from smeg.errors import LocalError, Problem
-from smeg.membership.document_store import DocumentStore
-from smeg.membership.recovery import Recovery
 from smeg.model.alerts.subscription import SavedAlerts, Subscription
 from smeg.model.alerts.webhook import webhook_url
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.storage.stored_mesh import StoredMesh
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.edges.damages import DAMAGES, damage, without_root_access
 
 HOME = Path("/run/home")

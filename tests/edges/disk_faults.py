@@ -24,7 +24,7 @@ from smeg.edges.disk.keyfiles import write_secret
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError
 from smeg.model.storage.stored_mesh import StoredMesh
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.edges.stored_documents import DOCUMENTS, LATER, content
 
 MEMORY = "/dev/shm" if os.path.isdir("/dev/shm") else None

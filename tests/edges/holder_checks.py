@@ -9,17 +9,17 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
+from actors.host.edges.kill_switch import remove_kill_switch
+from actors.host.edges.owned_tables import OwnedTables
+from actors.host.edges.table_holder import parse_copy_name, table_handles
+from actors.host.edges.tables import Tables
+from actors.host.packet_path import KILL_SWITCH_CHAIN
 from scenarios.real.hosts import HOME
+from smeg.acl.nft_table import TARGETS_CHAIN, open_filter
 from smeg.edges.firewalls.nftables import replacement_script
-from smeg.edges.host_setup.kill_switch import remove_kill_switch
-from smeg.edges.host_setup.owned_tables import OwnedTables
-from smeg.edges.host_setup.table_holder import parse_copy_name, table_handles
-from smeg.edges.host_setup.tables import Tables
 from smeg.edges.system.other_process import OtherProcess, is_busy
-from smeg.host.nft_text import chain
-from smeg.host.packet_path import KILL_SWITCH_CHAIN, TABLE
-from smeg.host.rules_filter import TARGETS_CHAIN, open_filter
 from smeg.model.host_setup.host_plan import Filter
+from smeg.model.host_setup.nft_text import TABLE, chain
 from tests.edges.crowded import crowded, without_descriptors
 from tests.edges.keeper_checks import sh
 from tests.helpers.nodes import wait_for, wait_for_value
@@ -119,7 +119,7 @@ def lifting_the_kill_switch_kills_an_orphan_that_hangs() -> None:
 
 
 def the_holder_of_a_running_daemon_is_no_orphan() -> None:
-    find = "from smeg.edges.host_setup.orphaned_holders import find_orphans; assert not find_orphans()"
+    find = "from actors.host.edges.orphaned_holders import find_orphans; assert not find_orphans()"
     with closing(Tables()) as tables:
         _load_both(tables)
         subprocess.run([sys.executable, "-c", find], check=True)

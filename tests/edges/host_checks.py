@@ -13,6 +13,7 @@ from ipaddress import IPv4Network, IPv6Interface, IPv6Network
 from pathlib import Path
 from unittest.mock import patch
 
+from actors.wireguard_device.interface import Interface
 from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text, x25519_public
@@ -20,8 +21,6 @@ from smeg.edges.wireguard import uapi, userspace
 from smeg.edges.wireguard.backends import open_backend
 from smeg.edges.wireguard.uapi import UapiSocket
 from smeg.errors import LocalError
-from smeg.interface.interface import Interface
-from smeg.interface.operations import difference
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.tunnels.interface import (
     AddAddress,
@@ -33,7 +32,8 @@ from smeg.model.tunnels.interface import (
     SetPeer,
     WgPeer,
 )
-from smeg.replacing import replace
+from smeg.model.tunnels.operations import difference
+from smeg.util.replacing import replace
 from tests.edges.crowded import without_descriptors
 from tests.edges.interfaces import (
     DEADLINE,

@@ -12,19 +12,19 @@ from contextlib import closing
 from ipaddress import IPv6Interface, IPv6Network
 from pathlib import Path
 
+from actors.host.edges.facts import read_facts
+from actors.host.edges.routing import HostRouting
+from actors.host.plan import plan_host
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, x25519_public
-from smeg.edges.host_setup.facts import read_facts
-from smeg.edges.host_setup.routing import HostRouting
 from smeg.edges.wireguard.backends import open_backend
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
-from smeg.host.plan import plan_host
 from smeg.model.host_setup.host_plan import HostSettings
 from smeg.model.host_setup.kernel_routing import PROTOCOL
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.tunnels.interface import Backend, InterfaceSpec, InterfaceState, WgPeer
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 NAME = "smeg-test"
 GOSSIP_PORT = 51800

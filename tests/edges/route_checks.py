@@ -5,17 +5,10 @@ from __future__ import annotations
 import socket
 from ipaddress import IPv6Interface, IPv6Network
 
-from smeg.interface.operations import difference
 from smeg.model.host_setup.kernel_routing import OVERLAY_TABLE, PROTOCOL
-from smeg.model.tunnels.interface import (
-    DIRECT_MARK,
-    AddAddress,
-    AddRoute,
-    RemoveAddress,
-    RemoveRoute,
-    Table,
-)
-from smeg.replacing import replace
+from smeg.model.tunnels.interface import DIRECT_MARK, AddAddress, AddRoute, RemoveAddress, RemoveRoute, Table
+from smeg.model.tunnels.operations import difference
+from smeg.util.replacing import replace
 from tests.edges.interfaces import (
     GOSSIP_PORT,
     NAME,

@@ -9,22 +9,22 @@ from pathlib import Path
 
 import orjson
 
-from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
+from actors.host.edges.route_check import RouteChanges, RouteCheck
+from actors.host.expected_routes import monitored_networks
+from actors.host.layout import Layout
+from actors.host.misrouting import routing_problems
 from smeg.edges.netlink.host_routes import Coverage, default_routes, read_route_coverage, routed_ipv4
 from smeg.edges.netlink.route_listing import MAX_DUMPED_ROUTES, routes_to
 from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.errors import Problem
-from smeg.host.expected_routes import monitored_networks
-from smeg.host.layout import Layout
-from smeg.host.misrouting import routing_problems
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.host_setup.kernel_routing import UNMARKED_TABLE
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
-from smeg.replacing import replace
-from smeg.schedule import Schedule
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 from tests.edges.keeper_checks import NETWORKS, Keeper, sh
 from tests.host.hosts import FAR_LAN, FAR_LAN_6, HOME, LAN, Case
 

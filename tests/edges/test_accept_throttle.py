@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.edges.gossip.accept_throttle import PERIOD, AcceptThrottle
-from smeg.edges.gossip.limits import Limits
-from smeg.schedule import Schedule
+from actors.gossip.edges.accept_throttle import PERIOD, AcceptThrottle
+from actors.gossip.edges.limits import Limits
+from smeg.util.schedule import Schedule
 from tests.edges.transport_checks import greeted_connections
 from tests.edges.transports import in_namespace
 from tests.helpers.child_calls import call_in_child

@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.edges.gossip import frames
-from smeg.edges.gossip.access_policy import AccessPolicy
+from actors.gossip.edges import frames
+from actors.gossip.edges.access_policy import AccessPolicy
 from smeg.errors import RemoteError
-from smeg.rate_limits import TokenBucket, TokenBuckets
+from smeg.util.rate_limits import TokenBucket, TokenBuckets
 
 MEMBER, STRANGER = bytes(range(32)), bytes(32)
 

@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.edges.wireguard.allowed_ips import AllowedIps
-from smeg.interface.interface_model import InterfaceModel
 from smeg.model.tunnels.interface import InterfaceState, RemovePeer, SetPeer, WgPeer
+from smeg.model.tunnels.interface_model import InterfaceModel
 
 KEYS = [bytes([number]) * 32 for number in range(1, 4)]
 PREFIXES = [IPv6Network(f"fd00:{number}::/64") for number in range(1, 7)]

@@ -13,7 +13,7 @@ from scenarios.real.hosts import HOME, World
 from smeg.edges.wireguard.background_offload import BackgroundOffload
 from tests.edges.nft_runs import PATIENT
 from tests.helpers.nodes import GENEROUS
-from tests.relaying.packets import ALICE, BOB, KEYS, ONE, RELAY, TWO, answer, data, initiate
+from tests.relay.packets import ALICE, BOB, KEYS, ONE, RELAY, TWO, answer, data, initiate
 
 WAITING_NFT = """#!/bin/sh
 [ "$1" = -f ] || exit 1
@@ -30,9 +30,9 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.port import WireGuardPort
 from smeg.model.tunnels.interface import PeerStats
-from smeg.relaying.core import Relay
-from smeg.relaying.table import OFFLOAD_PACKETS
-from smeg.schedule import Schedule
+from actors.relay.core import Relay
+from actors.relay.table import OFFLOAD_PACKETS
+from smeg.util.schedule import Schedule
 
 def bound(host):
     made = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)

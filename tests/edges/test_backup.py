@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from actors.mesh.mesh_creation import create_mesh
 from smeg.cli.daemon.backups import restore
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import COMMITTED_FOLDER, STAGING_FOLDER, restore_archive
@@ -21,14 +22,13 @@ from smeg.edges.disk.exit_override import load_exit_override, write_exit_overrid
 from smeg.edges.disk.shares_file import load_shares, write_shares_file
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
-from smeg.local.mesh_creation import create_mesh
 from smeg.messages import Loaded
 from smeg.model.routes.exit_choice import ExitExceptions, ExitOverride
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.builders import WALL, secret
 
 SHARED = LocalShares((Share(IPv4Network("192.168.1.0/24"), "office"),))

@@ -14,13 +14,13 @@ from threading import Thread
 
 import pytest
 
+from smeg.client.codes.code_client import fetch_token
+from smeg.client.codes.code_offering import local_address, offer_token
+from smeg.client.codes.code_server import MAX_SILENT_CONNECTIONS
+from smeg.client.codes.code_words import FIRST
+from smeg.client.codes.short_codes import ATTEMPTS, Code
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.serving.code_client import fetch_token
-from smeg.edges.serving.code_offering import local_address, offer_token
-from smeg.edges.serving.code_server import MAX_SILENT_CONNECTIONS
 from smeg.errors import LocalError
-from smeg.local.codes.code_words import FIRST
-from smeg.local.codes.short_codes import ATTEMPTS, Code
 from tests.edges.transports import free_port
 from tests.helpers.left_out import need_address
 from tests.helpers.nodes import wait_for
@@ -122,7 +122,7 @@ def test_three_wrong_guesses_make_a_code_void() -> None:
 @pytest.mark.slow
 def test_a_stranger_who_connects_before_the_first_token_does_not_end_the_process() -> None:
     endpoint = Endpoint("127.0.0.1", free_port())
-    command = [sys.executable, "-m", "smeg.edges.serving.code_server", str(endpoint.port)]
+    command = [sys.executable, "-m", "smeg.client.codes.code_server", str(endpoint.port)]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as server:
         assert server.stdout.readline() == b"ready\n"
         with pytest.raises(LocalError, match="does not know this code"):
@@ -166,7 +166,7 @@ def test_root_serves_codes_without_capabilities(launcher: list[str], user: str) 
     if subprocess.run([*launcher, "true"], check=False).returncode:
         pytest.skip(f"{launcher[0]} is not permitted here")
     endpoint = Endpoint("127.0.0.1", free_port())
-    command = [*launcher, sys.executable, "-m", "smeg.edges.serving.code_server", str(endpoint.port)]
+    command = [*launcher, sys.executable, "-m", "smeg.client.codes.code_server", str(endpoint.port)]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as server:
         assert server.stdout.readline() == b"ready\n"
         lines = Path(f"/proc/{server.pid}/status").read_text().splitlines()
@@ -184,7 +184,7 @@ def test_root_serves_codes_without_capabilities(launcher: list[str], user: str) 
 def test_nothing_is_served_after_a_failed_privilege_drop(call: str) -> None:
     script = f"""
 import os
-from smeg.edges.serving import code_server
+from smeg.edges.control_socket import code_server
 def refuse(*arguments):
     raise PermissionError(1, "refused")
 os.{call} = refuse

@@ -17,9 +17,9 @@ import orjson
 import pytest
 import zmq
 
-from smeg.control_protocol import MAX_REPLY, MAX_REQUEST, Command, encode_request
-from smeg.edges.serving.control import ControlServer
-from smeg.edges.serving.control_client import MAX_PATH, call
+from actors.control.edges.server import ControlServer
+from smeg.commands.protocol import MAX_REPLY, MAX_REQUEST, Command, encode_request
+from smeg.edges.control import MAX_PATH, call
 from smeg.errors import LocalError, Problem, RemoteError
 from tests.edges.control_servers import LONG, daemon
 from tests.helpers.canned_daemon import canned_daemon

@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 import zmq
 
-from smeg.edges.serving import connection_limit
-from smeg.edges.serving.control import ControlServer, call
+from actors.control.edges import connection_limit
+from actors.control.edges.server import ControlServer, call
 from smeg.errors import LocalError
 from tests.edges.control_servers import LONG, ROOT, SERVE, daemon, hold_connections
 from tests.helpers.canned_daemon import canned_daemon
@@ -33,7 +33,7 @@ ASK = """
 import os, sys
 from pathlib import Path
 import zmq
-from smeg.edges.serving.control import call
+from actors.control.edges.server import call
 from smeg.errors import LocalError
 user, command, primary_group, *other_groups = sys.argv[2:]
 os.setgroups([int(group) for group in other_groups])

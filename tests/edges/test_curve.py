@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from nacl.bindings import crypto_box_keypair
 
-from smeg.edges.gossip import curve
-from smeg.edges.gossip.curve import (
+from actors.gossip.edges import curve
+from actors.gossip.edges.curve import (
     MAX_MESSAGE_BYTES,
     MORE,
     SEALED_COMMAND,
@@ -21,7 +21,7 @@ from smeg.edges.gossip.curve import (
     RejectedError,
     Stage,
 )
-from smeg.edges.gossip.zmtp import COMMAND, GREETING, METADATA, SIGNATURE, ProtocolError, encode_frame
+from actors.gossip.edges.zmtp import COMMAND, GREETING, METADATA, SIGNATURE, ProtocolError, encode_frame
 from tests.edges.curve_pairs import CLIENT, CLIENT_KEY, SERVER, SERVER_KEY, exchange, new_pair, read, ready_pair
 from tests.helpers.builders import QUICK, secret
 

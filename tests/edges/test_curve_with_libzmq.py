@@ -9,7 +9,7 @@ from contextlib import ExitStack
 import pytest
 import zmq
 
-from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
+from actors.gossip.edges.frames import MAX_PAYLOAD_BYTES
 from tests.edges.curve_pairs import CLIENT, CLIENT_KEY, SERVER, SERVER_KEY, Wire, new_pair
 from tests.edges.transports import HOST, until
 from tests.helpers.nodes import GENEROUS

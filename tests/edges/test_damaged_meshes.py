@@ -19,7 +19,7 @@ from smeg.edges.disk.loader import MAX_DAMAGED_COPIES
 from smeg.edges.disk.store import Store
 from smeg.model.storage.damage import StateDamage
 from smeg.model.storage.manifest import Manifest
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.edges.damages import DAMAGES, damage, without_root_access
 from tests.edges.disk_faults import MEMORY
 from tests.edges.stores import ID, OTHER, codes, everything, keep, load, mesh, opened, seed

@@ -39,7 +39,7 @@ with suppress(ChildProcessError):
 ENDINGS = {
     "daemon": "delayed_cleanup.remove_later(folder / 'lock')",
     "root helper": """
-from smeg.edges.as_root.request_handler import RequestHandler
+from actors.root_helper.request_handler import RequestHandler
 from smeg.edges.system.config_source import ConfigSource, ConfigText
 from smeg.edges.system.root_requests import RemoveLater
 source = ConfigSource(None, folder, {"HOME": str(folder)})

@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from smeg.edges.gossip.descriptors import local_address, remote_address, round_trip, source_of, tcp_info
+from actors.gossip.edges.descriptors import local_address, remote_address, round_trip, source_of, tcp_info
 from tests.helpers.left_out import need_address
 
 

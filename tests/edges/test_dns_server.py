@@ -11,10 +11,10 @@ from ipaddress import IPv4Address, IPv6Address
 
 import pytest
 
-from smeg.edges.serving.dns_server import IDLE_TIMEOUT, MAX_CONNECTIONS, MAX_QUERY_BYTES, DnsServer
-from smeg.edges.serving.tcp_server import MAX_UNSENT, Address
+from actors.dns.edges.dns_server import IDLE_TIMEOUT, MAX_CONNECTIONS, MAX_QUERY_BYTES, DnsServer
+from smeg.edges.system.tcp_server import MAX_UNSENT, Address
 from smeg.errors import LocalError
-from smeg.schedule import Schedule
+from smeg.util.schedule import Schedule
 from tests.helpers.left_out import need_address
 from tests.helpers.nodes import wait_for
 

@@ -7,10 +7,10 @@ from collections.abc import Callable, Mapping
 import dns.message
 import pytest
 
-from smeg.edges.underlay import exit_probe
-from smeg.edges.underlay.exit_probe import ExitProbe
+from actors.control.edges import exit_probe
+from actors.control.edges.exit_probe import ExitProbe
+from smeg.dns.exit_queries import HiddenMeshes, read_query
 from smeg.errors import LocalError, Problem
-from smeg.names.exit_queries import HiddenMeshes, read_query
 
 Probe = Callable[[Mapping[int, str | None]], Problem | None]
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from smeg.documents.keys import Secret
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.edges import disk_faults
 from tests.edges.stores import keep, load, mesh, seed
 from tests.helpers.child_calls import ROOT, call_in_child

@@ -6,8 +6,8 @@ import select
 import socket
 from contextlib import closing
 
+from actors.gossip.edges.heartbeat_sockets import HeartbeatSockets
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.heartbeat_sockets import HeartbeatSockets
 from tests.edges.transports import free_port
 
 

@@ -13,7 +13,7 @@ from threading import Timer
 import pytest
 
 from actors.daemon import production_environment
-from actors.runtimes.virtual import VirtualRuntime
+from actors.runtime.virtual import VirtualRuntime
 from smeg.config.configuration import defaults, parse
 from smeg.edges.disk.lock import StateLock, wait_until_unlocked
 from smeg.errors import LocalError

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.edges.host_facts import networkd_keeps_rules
+from smeg.client.doctor.host_facts import networkd_keeps_rules
 
 SHIPPED = "# /etc/systemd/networkd.conf\n[Network]\n#ManageForeignRoutingPolicyRules=no\n"
 NO, YES = "ManageForeignRoutingPolicyRules=no\n", "[Network]\nManageForeignRoutingPolicyRules = yes\n"

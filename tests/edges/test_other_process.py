@@ -7,7 +7,7 @@ import signal
 import subprocess
 
 from smeg.edges.system.other_process import OtherProcess
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 def test_it_ends_by_a_signal_that_it_obeys_and_by_one_that_it_cannot_ignore() -> None:

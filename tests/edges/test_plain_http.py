@@ -7,10 +7,10 @@ from threading import BoundedSemaphore
 
 import pytest
 
+from actors.userspace.edges.connections import run_limited
+from actors.userspace.edges.gateway import Gateway
 from smeg.config.configuration import parse
 from smeg.edges.netstack.client import read_exactly
-from smeg.edges.netstack.connections import run_limited
-from smeg.edges.netstack.gateway import Gateway
 from smeg.edges.netstack.proxy_requests import read_head, read_request
 from smeg.edges.netstack.streams import reset_at_close, tcp_pair
 from smeg.edges.underlay.http_proxy import proxy_for_programs
@@ -90,7 +90,7 @@ def test_the_next_proxy_gets_a_plain_request_with_its_login():
 
 
 def test_a_request_for_a_mesh_that_was_left_never_reaches_the_next_proxy(monkeypatch):
-    monkeypatch.setattr("smeg.edges.netstack.outbound.look_up", lambda *_: [])  # No query leaves this host.
+    monkeypatch.setattr("actors.userspace.edges.outbound.look_up", lambda *_: [])  # No query leaves this host.
     client, accepted = tcp_pair()
     with client, accepted:
         proxy = proxy_for_programs(parse("proxy: http://127.0.0.1:9", "node.yaml"), {})

@@ -7,7 +7,7 @@ import struct
 
 import pytest
 
-from smeg.edges.serving.control_group import let_group_enter
+from smeg.edges.control_socket.control_group import let_group_enter
 
 OWNER, NAMED_USER, GROUP, MASK, OTHERS = 0x01, 0x02, 0x04, 0x10, 0x20
 NO_ID = 0xFFFFFFFF

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.gossip.edges.proven_endpoints import UnderlayView, proven_endpoints
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.proven_endpoints import UnderlayView, proven_endpoints
 from smeg.edges.system.interfaces import LocalNetworks
 from tests.helpers.builders import QUICK
 

@@ -12,14 +12,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.userspace.edges.connections import run_limited
+from actors.userspace.edges.gateway import Gateway
+from actors.userspace.edges.socket_owner import peer_uid
 from smeg.config.configuration import parse
 from smeg.config.proxy_url import proxy_url
 from smeg.config.userspace import check_userspace, ineffective_keys
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.netstack.connections import run_limited
-from smeg.edges.netstack.gateway import Gateway
 from smeg.edges.netstack.proxy_requests import ProxyRequest, read_request
-from smeg.edges.netstack.socket_owner import peer_uid
 from smeg.edges.underlay.http_proxy import find_proxy
 from smeg.errors import LocalError
 from tests.helpers.nodes import GENEROUS

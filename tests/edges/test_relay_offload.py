@@ -132,13 +132,13 @@ with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as line:
 """
 PROXY = """
 from pathlib import Path
-from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
-from smeg.edges.host_setup.sysctl_manager import SysctlManager
+from actors.gossip.edges.wireguard_over_tcp import TunnelSockets
+from actors.host.edges.sysctl_manager import SysctlManager
 from smeg.edges.system.sockets import is_readable
 from smeg.edges.wireguard.relay_offload import loopback_accepts_relayed
 from smeg.model.tunnels.path_state import LOOPBACK_SYSCTLS
-from smeg.schedule import Schedule
-from smeg.wire import PayloadKind, pack, unpack
+from smeg.util.schedule import Schedule
+from smeg.wire.payloads import PayloadKind, pack, unpack
 
 wireguard, rules, sent = bound("0.0.0.0", 40000), RelayOffload(40000), []
 proxies = TunnelSockets(lambda mesh, member, payload: sent.append(payload) or True)

@@ -13,19 +13,19 @@ from pathlib import Path
 
 import pytest
 
-from smeg.edges.dns.hosts_file import hosts_file_at
+from actors.dns.edges.hosts_file import hosts_file_at
 from smeg.edges.firewalls.opening import Firewalls
 from smeg.edges.system import root_helper
 from smeg.edges.system import root_requests as r
 from smeg.errors import LocalError
 from smeg.model.host_setup.firewall_openings import Opening
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.nodes import wait_for
 
 HELPER = """
 import os, pathlib, socket, sys
-from smeg.edges.as_root.request_handler import RequestHandler
-from smeg.edges.as_root.serving import serve
+from actors.root_helper.request_handler import RequestHandler
+from actors.root_helper.serving import serve
 from smeg.edges.system.config_source import ConfigSource
 source = ConfigSource(pathlib.Path(sys.argv[1]), None, os.environ)
 serve(socket.socket(fileno=0), RequestHandler(source, source.parse(source.read()), (os.getuid(), os.getgid())))

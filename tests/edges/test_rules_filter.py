@@ -11,20 +11,20 @@ from random import Random
 
 import pytest
 
+from actors.control.reports.access.connection_check import ConnectionCheck
 from scenarios.real.hosts import Host
-from smeg.answers.access.connection_check import ConnectionCheck
+from smeg.acl.nft_table import rules_filter
+from smeg.acl.senders import senders
+from smeg.acl.targets import targets
 from smeg.edges.firewalls.nftables import replacement_script
-from smeg.host.nft_text import table_body
-from smeg.host.rules_filter import rules_filter
-from smeg.rules.senders import senders
-from smeg.rules.targets import targets
+from smeg.model.host_setup.nft_text import table_body
+from tests.acl.entities import ADA, BO, CY, ENTITIES, MESH, WEB, key
+from tests.acl.random_meshes import HOME, MESHES, NETWORKS, checked
+from tests.acl.sample_rules import GROUPS, MEANT, SERVICES, allows, signed
+from tests.acl.wide_networks import ENTITIES as WIDE
 from tests.daemons.lans import plug
 from tests.helpers.left_out import need
 from tests.helpers.nodes import make_world, wait_for
-from tests.rules.entities import ADA, BO, CY, ENTITIES, MESH, WEB, key
-from tests.rules.random_meshes import HOME, MESHES, NETWORKS, checked
-from tests.rules.sample_rules import GROUPS, MEANT, SERVICES, allows, signed
-from tests.rules.wide_networks import ENTITIES as WIDE
 
 pytestmark = pytest.mark.slow
 

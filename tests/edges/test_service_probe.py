@@ -6,9 +6,9 @@ from ipaddress import IPv4Address
 
 import pytest
 
+from actors.prober.edges.service_probe import MAX_RESPONSE_BYTES, ServiceProbe
+from actors.prober.service_monitor import NO_ADDRESS
 from smeg import messages as m
-from smeg.edges.underlay.service_probe import MAX_RESPONSE_BYTES, ServiceProbe
-from smeg.routing.service_monitor import NO_ADDRESS
 from tests.helpers.nodes import wait_for
 
 LOOPBACK = IPv4Address("127.0.0.1")

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
+from actors.gossip.edges.descriptors import is_backing_off
+from actors.gossip.edges.events import Connected, Disconnected, InboundClosed
+from actors.gossip.edges.limits import Limits
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.edges.gossip.descriptors import is_backing_off
-from smeg.edges.gossip.events import Connected, Disconnected, InboundClosed
-from smeg.edges.gossip.limits import Limits
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.actors.watched_peers import HOME, LIMITS, OBSERVER, PEER, Processes
 from tests.edges.transports import HOST, MESH, QUICK, Node, Outside, until
 

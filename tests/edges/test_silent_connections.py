@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.edges.gossip.connections import ConnectionsBySource
+from actors.gossip.edges.connections import ConnectionsBySource
 from tests.helpers.builders import QUICK
 
 SOURCES = st.sampled_from(["192.0.2.1", "198.51.100.7", "2001:db8::/64"])

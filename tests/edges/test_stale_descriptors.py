@@ -2,7 +2,7 @@
 
 import os
 
-from smeg.edges.serving.callers import caller_of_connection
+from smeg.edges.control_socket.callers import caller_of_connection
 
 
 def test_a_pipe_with_the_number_of_a_closed_connection_still_ends():

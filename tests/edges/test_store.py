@@ -20,7 +20,7 @@ from smeg.errors import LocalError, Problem
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.edges.stores import ID, OTHER, codes, digest, everything, keep, load, mesh, opened, refused, seed
 
 

@@ -12,12 +12,12 @@ from contextlib import ExitStack
 import pytest
 import zmq
 
+from actors.gossip.edges.events import Connected, InboundClosed
+from actors.gossip.edges.frames import MAX_PAYLOAD_BYTES
+from actors.gossip.edges.limits import Limits
+from actors.gossip.edges.transport import BACKLOG_SECONDS, Batch, Inbound, Transport
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import new_secret
-from smeg.edges.gossip.events import Connected, InboundClosed
-from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
-from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.transport import BACKLOG_SECONDS, Batch, Inbound, Transport
 from smeg.errors import LocalError
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT
 from tests.edges.transports import HOST, MESH, Outside, free_port, until

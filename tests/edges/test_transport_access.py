@@ -10,11 +10,11 @@ from contextlib import ExitStack
 
 import pytest
 
+from actors.gossip.edges.events import Connected, InboundOpened, Reason
+from actors.gossip.edges.limits import Limits
+from actors.gossip.edges.zmtp import GREETING
 from smeg.documents.keys import new_secret, x25519_public
-from smeg.edges.gossip.events import Connected, InboundOpened, Reason
-from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.zmtp import GREETING
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.edges.transports import MESH, QUICK, Outside, server_address, until
 from tests.helpers.left_out import need_address
 from tests.helpers.nodes import GENEROUS, wait_for

@@ -12,10 +12,8 @@ from itertools import pairwise
 import pytest
 import zmq
 
-from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import new_secret, x25519_public
-from smeg.edges.gossip.curve import Stage
-from smeg.edges.gossip.events import (
+from actors.gossip.edges.curve import Stage
+from actors.gossip.edges.events import (
     AddressReported,
     ClosedIdle,
     Connected,
@@ -25,9 +23,11 @@ from smeg.edges.gossip.events import (
     Reason,
     TcpConnected,
 )
-from smeg.edges.gossip.limits import Limits
+from actors.gossip.edges.limits import Limits
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import new_secret, x25519_public
 from smeg.errors import LocalError
-from smeg.schedule import Schedule
+from smeg.util.schedule import Schedule
 from tests.edges.transport_checks import reasons_of_failed_dials, waits_without_routes
 from tests.edges.transports import HOST, MESH, Outside, free_port, in_namespace, until
 from tests.helpers.child_calls import call_in_child

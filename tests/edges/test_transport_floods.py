@@ -11,14 +11,15 @@ from contextlib import suppress
 
 import pytest
 
+from actors.gossip.edges.curve import MORE, SEALED_COMMAND, CurveClient
+from actors.gossip.edges.events import InboundClosed, ProtocolViolated
+from actors.gossip.edges.frames import HELLO_FRAMES
+from actors.gossip.edges.key_queries import QUERY, open_answer
+from actors.gossip.edges.limits import Limits
+from actors.gossip.edges.zmtp import GREETING, SIGNATURE
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, new_secret, x25519_public
-from smeg.edges.gossip.curve import MORE, SEALED_COMMAND, CurveClient
-from smeg.edges.gossip.events import InboundClosed, ProtocolViolated
-from smeg.edges.gossip.frames import HELLO_FRAMES
-from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY, open_answer
-from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.zmtp import GREETING, SIGNATURE
+from smeg.wire.code_queries import GREETING_BYTES
 from tests.edges.curve_pairs import Wire
 from tests.edges.transports import HOST, MESH, Node, Outside, drained, free_port, until
 

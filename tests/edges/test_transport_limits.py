@@ -13,12 +13,12 @@ from contextlib import ExitStack, closing, suppress
 import pytest
 import zmq
 
-from smeg.edges.gossip import connections
-from smeg.edges.gossip.events import Connected
-from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
-from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.listener import PROBLEM_HOLD_SECONDS
-from smeg.replacing import replace
+from actors.gossip.edges import connections
+from actors.gossip.edges.events import Connected
+from actors.gossip.edges.frames import MAX_PAYLOAD_BYTES
+from actors.gossip.edges.limits import Limits
+from actors.gossip.edges.listener import PROBLEM_HOLD_SECONDS
+from smeg.util.replacing import replace
 from tests.edges.transports import HOST, MESH, QUICK, Node, Outside, drained, resident, server_address, until
 from tests.helpers.nodes import GENEROUS
 

@@ -9,13 +9,13 @@ from random import Random
 
 import pytest
 
-from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
+from actors.gossip.edges.wireguard_over_tcp import TunnelSockets
 from smeg.edges.system.sockets import is_readable, set_receive_buffer
 from smeg.messages import TcpTunnels
 from smeg.model.tunnels.path_state import LOCALHOST
-from smeg.relaying.table import DATA, INITIATION
-from smeg.schedule import Schedule
-from smeg.wire import MAX_PAYLOAD, PayloadKind, pack, unpack
+from smeg.util.schedule import Schedule
+from smeg.wire.payloads import MAX_PAYLOAD, PayloadKind, pack, unpack
+from smeg.wire.wireguard import DATA, INITIATION
 
 MESH, MEMBER = "mesh", bytes(32)
 

@@ -16,7 +16,7 @@ from smeg.documents.keys import Secret, x25519_public
 from smeg.edges.wireguard.uapi import DeviceReader, parse_get, parse_status, render_key, render_peers, render_port
 from smeg.errors import LocalError
 from smeg.model.tunnels.interface import PeerStats, RemovePeer, SetPeer, WgPeer
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 NOW = 1_800_000_000.0
 

@@ -15,8 +15,7 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.heartbeat_format import (
+from actors.gossip.edges.heartbeat_format import (
     KEY_ID_BYTES,
     MAC_KEY_BYTES,
     MAX_HEARTBEATS_PER_DATAGRAM,
@@ -24,8 +23,8 @@ from smeg.edges.gossip.heartbeat_format import (
     seal,
     unseal,
 )
-from smeg.edges.gossip.heartbeat_loss import PINGS_UNTIL_FALLBACK
-from smeg.edges.gossip.udp_heartbeats import (
+from actors.gossip.edges.heartbeat_loss import PINGS_UNTIL_FALLBACK
+from actors.gossip.edges.udp_heartbeats import (
     FULL_REPEATS,
     MAX_ATTEMPTS,
     OFFER_FIRST_WAIT,
@@ -33,10 +32,11 @@ from smeg.edges.gossip.udp_heartbeats import (
     RETURN_PATH_KEEPALIVE_EVERY,
     HeartbeatChannel,
 )
+from smeg.documents.endpoints import Endpoint
 from smeg.errors import RemoteError
-from smeg.liveness.heartbeat import BEAT_BYTES, HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.model.tunnels.interface import DIRECT_MARK
-from smeg.wire import PayloadKind, unpack
+from smeg.wire.heartbeat import BEAT_BYTES, HEARTBEAT_INTERVAL, HeartbeatMessage
+from smeg.wire.payloads import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port
 from tests.helpers.nodes import make_world
 

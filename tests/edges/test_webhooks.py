@@ -12,11 +12,11 @@ from threading import Event, Thread
 
 import pytest
 
+from actors.alerts.edges import client
+from actors.alerts.edges.client import post, reach
 from smeg import __version__
 from smeg.config.proxy_url import proxy_url
 from smeg.edges.underlay.http_proxy import HttpProxy
-from smeg.edges.webhooks import client
-from smeg.edges.webhooks.client import post, reach
 from smeg.model.alerts.alert import Alert, Change
 from smeg.model.alerts.webhook import Attempt, webhook_url
 

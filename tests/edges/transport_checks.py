@@ -11,13 +11,13 @@ from itertools import pairwise
 
 import zmq
 
+from actors.gossip.edges.events import Reason
+from actors.gossip.edges.limits import Limits
+from actors.gossip.edges.transport import Transport
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, new_secret
-from smeg.edges.gossip.events import Reason
-from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.transport import Transport
 from smeg.edges.system.sockets import family_of
-from smeg.schedule import Schedule, act_until_settled
+from smeg.util.schedule import Schedule, act_until_settled
 
 
 def reasons_of_failed_dials(hosts: list[str]) -> dict[str, Reason]:

@@ -13,14 +13,14 @@ from contextlib import ExitStack, closing, suppress
 import pytest
 import zmq
 
+from actors.gossip.edges.curve import CurveClient
+from actors.gossip.edges.events import Connected, ConnectFailed, Event, Reason
+from actors.gossip.edges.limits import Limits
+from actors.gossip.edges.transport import Inbound, Transport
 from scenarios.real.sysctls import RESET_SYSCTLS
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, new_secret, x25519_public
-from smeg.edges.gossip.curve import CurveClient
-from smeg.edges.gossip.events import Connected, ConnectFailed, Event, Reason
-from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.transport import Inbound, Transport
-from smeg.schedule import act_until_settled
+from smeg.util.schedule import act_until_settled
 from tests.edges.curve_pairs import Wire
 from tests.helpers.left_out import need_namespaces
 from tests.helpers.nodes import GENEROUS

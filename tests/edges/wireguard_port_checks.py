@@ -9,7 +9,7 @@ import subprocess
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.datagram_batches import BATCH
 from smeg.edges.wireguard.port import WireGuardPort
-from smeg.paths.evidence.path_probes import MAGIC
+from smeg.wire.own_pings import MAGIC
 from tests.helpers.local_routes import wait_for_local_route
 
 PORT, RELAYED, OWN = 51820, 0x01020304, 0x05060708

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from smeg.edges.gossip.curve import MAX_MESSAGE_BYTES, MAX_PARTS, MORE, SEALED_COMMAND
-from smeg.edges.gossip.zmtp import METADATA, ProtocolError, is_valid_metadata
+from actors.gossip.edges.curve import MAX_MESSAGE_BYTES, MAX_PARTS, MORE, SEALED_COMMAND
+from actors.gossip.edges.zmtp import METADATA, ProtocolError, is_valid_metadata
 from tests.edges.curve_pairs import new_pair
 from tests.fuzzing.target import Target, as_steps, steps_of
 

@@ -5,18 +5,18 @@ from __future__ import annotations
 from contextlib import suppress
 from itertools import count
 
+from actors.gossip.edges import frames
+from actors.heartbeat.member_states import MemberState, StateUpdate
+from actors.paths import path_messages
+from actors.wireguard_device.diagnosis import steps
 from smeg.documents import signing
 from smeg.documents.annex_readers import READERS
 from smeg.documents.keys import SIGNATURE_BYTES, sign
 from smeg.documents.verifier import Verifier
-from smeg.edges.gossip import frames
 from smeg.errors import RemoteError
-from smeg.liveness.heartbeat import HeartbeatMessage
-from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.messages import Channel
-from smeg.paths.agreements import path_messages
-from smeg.paths.diagnosis import steps
-from smeg.wire import PayloadKind, pack, unpack
+from smeg.wire.heartbeat import HeartbeatMessage
+from smeg.wire.payloads import PayloadKind, pack, unpack
 from tests.fuzzing.target import Target, choose, choosing
 from tests.helpers.odd_annexes import MeshWithLiar
 

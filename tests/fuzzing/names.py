@@ -7,13 +7,13 @@ from itertools import count
 import dns.message
 import dns.rrset
 
+from actors.dns.query_routing import ThisHost, route_query
+from actors.dns.responder import Responder
+from smeg.dns.exit_queries import final_answer, hidden_meshes, query_for_exit, read_query
 from smeg.model.settings.dns_records import DnsRecord
-from smeg.names.exit_queries import final_answer, hidden_meshes, query_for_exit, read_query
-from smeg.names.query_routing import ThisHost, route_query
-from smeg.names.responder import Responder
+from tests.dns.named_meshes import alias, members, zone_of
+from tests.dns.office import NAS, zone_with
 from tests.fuzzing.target import Target
-from tests.names.named_meshes import alias, members, zone_of
-from tests.names.office import NAS, zone_with
 
 
 class Dns(Target):

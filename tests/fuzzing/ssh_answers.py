@@ -6,15 +6,15 @@ import os
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from smeg.edges.ssh.connection import Output
-from smeg.edges.ssh.destinations import MAX_PORT
+from smeg.client.redaction import problem_fields
+from smeg.client.remote import adding
+from smeg.client.remote.builds import Builds
+from smeg.client.remote.daemon_reports import describe_findings, unreachable_error
+from smeg.client.remote.machine import RemoteMachine
+from smeg.client.remote.upgrading import plan
+from smeg.client.ssh.connection import Output
+from smeg.client.ssh.destinations import MAX_PORT
 from smeg.errors import LocalError
-from smeg.steps.redaction import problem_fields
-from smeg.steps.remote import adding
-from smeg.steps.remote.builds import Builds
-from smeg.steps.remote.daemon_reports import describe_findings, unreachable_error
-from smeg.steps.remote.machine import RemoteMachine
-from smeg.steps.remote.upgrading import plan
 from tests.fuzzing.target import Target, choose, choosing
 from tests.remote.samples import OLD, package
 

@@ -9,20 +9,20 @@ from ipaddress import IPv4Address, IPv6Address
 
 import pytest
 
+from actors.gossip.edges import heartbeat_format, key_queries
+from actors.metrics.edges.server import MetricsServer
+from actors.wireguard_device.probing.path_probes import PathProbes
+from smeg.client.codes.code_exchange import Inviter, Joiner, read_opening
 from smeg.documents.tokens import read_token
-from smeg.edges.gossip import heartbeat_format, key_queries
-from smeg.edges.serving.metrics_server import MetricsServer
 from smeg.edges.underlay.nat64 import read_prefixes
 from smeg.edges.wireguard.port import split_gro_batch
 from smeg.errors import LocalError, RemoteError, SmegError
-from smeg.liveness.heartbeat import HeartbeatMessage
-from smeg.local.codes.code_exchange import Inviter, Joiner, read_opening
-from smeg.paths.evidence.initiation import ENTROPY_BYTES, is_response_to
-from smeg.paths.evidence.path_probes import PathProbes
+from smeg.paths.initiation import ENTROPY_BYTES, is_response_to
+from smeg.wire.heartbeat import HeartbeatMessage
 from tests.edges.routers import emulated_router as emulated
 from tests.fuzzing.target import Target, choose, choosing
-from tests.local.worlds import quick_mesh
-from tests.relaying import packets as relaying
+from tests.mesh.worlds import quick_mesh
+from tests.relay import packets as relaying
 
 
 class Routers(Target):

@@ -10,16 +10,16 @@ from select import select
 
 import dns.message
 
+from actors.dns.edges.dns_forwarder import DnsForwarder, is_conclusive, is_refused
+from actors.dns.edges.dns_server import MAX_QUERY_BYTES, DnsServer
+from actors.gossip.edges.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, seal
+from actors.gossip.edges.udp_heartbeats import MAX_ATTEMPTS, OFFER_MAX_WAIT, HeartbeatChannel
+from actors.gossip.edges.wireguard_over_tcp import TunnelSockets
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.dns.dns_forwarder import DnsForwarder, is_conclusive, is_refused
-from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, seal
-from smeg.edges.gossip.udp_heartbeats import MAX_ATTEMPTS, OFFER_MAX_WAIT, HeartbeatChannel
-from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
-from smeg.edges.serving.dns_server import MAX_QUERY_BYTES, DnsServer
 from smeg.errors import RemoteError
-from smeg.liveness.heartbeat import HeartbeatMessage
-from smeg.schedule import Schedule
-from smeg.wire import PayloadKind, pack, unpack
+from smeg.util.schedule import Schedule
+from smeg.wire.heartbeat import HeartbeatMessage
+from smeg.wire.payloads import PayloadKind, pack, unpack
 from tests.edges.transports import HOST, free_port
 from tests.fuzzing.target import Target, as_steps, steps_of
 from tests.helpers.nodes import GENEROUS

@@ -10,8 +10,8 @@ from typing import Any
 
 import zmq
 
-from smeg.control_protocol import Command
-from smeg.edges.serving.control import ControlServer
+from actors.control.edges.server import ControlServer
+from smeg.commands.protocol import Command
 from smeg.errors import Problem
 
 Answer = Mapping[str, Any] | Problem | None

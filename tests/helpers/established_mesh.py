@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from actors.runtimes.address import ActorKind
+from actors.membership.core import Membership
+from actors.runtime.address import ActorKind
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.documents.records import OwnRecord, seal_record
-from smeg.membership.core import Membership
 
 QUIET = 12.0
 """Seconds until all nodes have heard each other after their start."""

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from click.testing import CliRunner
 
+from actors.control.edges.server import call
 from scenarios.real.hosts import Host, World
 from smeg.cli.main import main
-from smeg.edges.serving.control import call
 from smeg.errors import LocalError
 from tests.helpers.evidence import Exhibit
 

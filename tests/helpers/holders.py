@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from actors.host.edges.table_holder import parse_copy_name
 from scenarios.real.hosts import Host
-from smeg.edges.host_setup.table_holder import parse_copy_name
 from tests.helpers.nodes import wait_for
 
 

@@ -21,8 +21,8 @@ from typing import Any
 
 from click.testing import CliRunner
 
+from actors.control.edges.server import call
 from smeg.cli.main import main
-from smeg.edges.serving.control import call
 from smeg.errors import LocalError
 from tests.helpers import evidence, exhibits
 from tests.helpers.nodes import PATIENCE, wait_for

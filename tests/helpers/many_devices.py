@@ -6,7 +6,7 @@ from smeg.model.addressing.ipv4 import derived_network
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.devices.numbers import choose_address
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 LISTED = 62
 """So many of these devices fill the list."""

@@ -18,9 +18,9 @@ from typing import Any, Literal
 import pytest
 from click.testing import CliRunner, Result
 
+from actors.control.edges.server import call
 from scenarios.real.hosts import Host, Process, World
 from smeg.cli.main import main
-from smeg.edges.serving.control import call
 from smeg.errors import LocalError
 from smeg.model.host_setup.kernel_routing import PROTOCOL
 from tests.helpers import evidence, exhibits

@@ -11,21 +11,24 @@ from typing import Any
 
 import orjson
 
+from actors.acl.actor import RulesActor
+from actors.control.reports.queries import QUERIES, Query
+from actors.mesh import published_codes
+from actors.mesh.admin import certificate_renewal
+from actors.mesh.identity import restore_annex
 from actors.node.environment import ActorEnvironment, OptionalActor
-from actors.rules import RulesActor
-from actors.runtimes.address import ActorKind
-from actors.runtimes.virtual import WALL_START
+from actors.runtime.address import ActorKind
+from actors.runtime.virtual import WALL_START
 from scenarios.simulated.gossip import SimulatedGossip
 from scenarios.simulated.machine import Machine
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.transport import SimulatedTransport
 from smeg import messages as m
-from smeg.answers.metrics.families import ProcessUsage
-from smeg.answers.queries import QUERIES, Query
+from smeg.acl.in_memory import DryRunRulesTable
 from smeg.commands.checking import validate_arguments
-from smeg.control_protocol import encode_reply
-from smeg.core import Message
+from smeg.commands.protocol import encode_reply
+from smeg.dns.zone import Zone
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import seal_annex
 from smeg.documents.certificates import read_certificate
@@ -34,10 +37,6 @@ from smeg.documents.keys import x25519_public
 from smeg.documents.signed_settings import seal_setting
 from smeg.documents.signing import parse
 from smeg.errors import LocalError
-from smeg.host.dry_run import DryRunRulesTable
-from smeg.local.admin import certificate_renewal
-from smeg.local.codes import published_codes
-from smeg.local.identity import restore_annex
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices import details as device_details
 from smeg.model.devices import device_list
@@ -45,13 +44,13 @@ from smeg.model.devices import evictions as device_evictions
 from smeg.model.devices import handshake_reports as device_sightings
 from smeg.model.devices.files import FileInputs
 from smeg.model.membership import key_rotation, published_ports
-from smeg.model.routes import exit_chains, lan_addresses, shares, withheld_offers
+from smeg.model.process_usage import ProcessUsage
+from smeg.model.routes import advertisement_labels, exit_chains, lan_addresses, shares, withheld_offers
 from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.settings import enforced_rules
-from smeg.names.zone import Zone
-from smeg.replacing import replace
-from smeg.routing import advertisement_labels
-from smeg.wire import PayloadKind, pack
+from smeg.util.core import Message
+from smeg.util.replacing import replace
+from smeg.wire.payloads import PayloadKind, pack
 from tests.helpers.builders import secret
 from tests.helpers.odd_values import ODD_VALUES, variants
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from actors.node.environment import ActorOnDemand
-from actors.runtimes.address import ActorKind
+from actors.runtime.address import ActorKind
 from scenarios.simulated.fakes import Prober, ProbeResult
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.alerts.simulated_senders import MESH, Home, Machine
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from scenarios.real.installed import path
-from smeg.edges.ssh.accounts import Account
+from smeg.client.ssh.accounts import Account
 from tests.helpers.left_out import need
 
 # An sshd that is not root lets in all users with its own id. Only a mount namespace can give it such users.

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Network, ip_address, ip_interface, ip_network
 from random import Random
 
-from smeg.host.forwarding import forwarding_sysctl
-from smeg.host.layout import GLOBAL_FORWARDING, Layout
-from smeg.host.plan import plan_host
+from actors.host.forwarding import forwarding_sysctl
+from actors.host.layout import GLOBAL_FORWARDING, Layout
+from actors.host.plan import plan_host
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan, HostSettings, MeshOnHost
 from smeg.model.routes.exit_choice import ExitExceptions, ExitOverride
@@ -17,7 +17,7 @@ from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.model.settings.service_addresses import PortRange, ServiceAddress
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.variations import long_cases
 
 LAN, FAR_LAN, PUBLIC = map(IPv4Network, ("192.168.1.0/24", "192.168.7.0/24", "198.51.100.0/24"))

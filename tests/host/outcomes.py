@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from actors.host.outcome import ApplyResult, Outcome
 from smeg.errors import Problem
-from smeg.host.outcome import ApplyResult, Outcome
 from tests.host.hosts import Case
 
 NO_NFT = "nft is not installed"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from smeg.host.check_times import CHECK_EVERY, PAUSE_CAP, CheckTimes
+from actors.host.check_times import CHECK_EVERY, PAUSE_CAP, CheckTimes
 
 
 def test_early_checks_do_not_put_off_the_regular_check() -> None:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.host.forwarding import ForwardingPlan
-from smeg.host.layout import GLOBAL_FORWARDING
+from actors.host.forwarding import ForwardingPlan
+from actors.host.layout import GLOBAL_FORWARDING
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.host.hosts import DEVICE, HOME, WORK, Case, sysctls
 from tests.host.outcomes import NO_NFT, judged, outcome
 

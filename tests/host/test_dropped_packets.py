@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from smeg.host.dropped_packets import DropMonitor
+from actors.host.dropped_packets import DropMonitor
 
 POINTS = ("entered", "before_rules", "after_rules", "passed")
 EARLY, BY_RULES, LATE, PASSED = 1, 2, 3, 4

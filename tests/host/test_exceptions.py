@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from smeg.host.expected_routes import Goal, expected_routes
+from actors.host.expected_routes import Goal, expected_routes
 from smeg.model.host_setup.kernel_routing import TCP, UNMARKED_TABLE
 from smeg.model.routes.exit_choice import MAX_EXCEPTIONS, MAX_USER_ID, ExitExceptions, ExitOverride
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK

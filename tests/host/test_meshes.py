@@ -6,11 +6,11 @@ from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 
 import pytest
 
+from actors.host.meshes import HostMeshes
 from smeg import messages as m
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.host.meshes import HostMeshes
 from smeg.model.addressing import ipv4
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device
@@ -19,7 +19,7 @@ from smeg.model.routes import withheld_offers
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.odd_annexes import MeshWithLiar
 
 HOME = "a" * 32

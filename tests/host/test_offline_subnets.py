@@ -5,7 +5,7 @@ from __future__ import annotations
 from ipaddress import IPv4Network, ip_address
 
 from smeg.model.host_setup.kernel_routing import FLOATING_METRIC, Network
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.host.hosts import CONTAINERS, FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, UPLINK, WORK, Case
 
 

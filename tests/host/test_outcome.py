@@ -13,7 +13,7 @@ from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.host.hosts import ADVERTISED, HOME, INSIDE, LAN, LAN_6, SEED_RANGES, UPLINK, WIKI, Case, random_case
 from tests.host.outcomes import NO_NFT, judged, outcome
 

@@ -7,12 +7,12 @@ from random import Random
 
 import pytest
 
+from actors.host.forwarding import forwarding_sysctl
+from actors.host.ipv6_rules import ipv6_rules
+from actors.host.layout import GLOBAL_FORWARDING
+from actors.host.meshes import HostMeshes
+from actors.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN
 from smeg import messages as m
-from smeg.host.forwarding import forwarding_sysctl
-from smeg.host.ipv6_rules import ipv6_rules
-from smeg.host.layout import GLOBAL_FORWARDING
-from smeg.host.meshes import HostMeshes
-from smeg.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan, HostSettings
 from smeg.model.host_setup.kernel_routing import MAIN_TABLE, METRIC
@@ -20,7 +20,7 @@ from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.model.tunnels.path_state import LOOPBACK_SYSCTLS
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.host.hosts import (
     ADVERTISED,
     FAR_LAN,

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
+from actors.host.meshes import HostMeshes
+from actors.host.outcome import ApplyResult, Outcome
+from actors.host.replies import OFFER_TIMEOUT, ROUTE_TIMEOUT, PendingCommands
 from smeg import messages as m
-from smeg.host.meshes import HostMeshes
-from smeg.host.outcome import ApplyResult, Outcome
-from smeg.host.replies import OFFER_TIMEOUT, ROUTE_TIMEOUT, PendingCommands
 from smeg.model.host_setup.host_plan import HostSettings
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
-from smeg.replacing import replace
-from smeg.schedule import Schedule
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 from tests.host.hosts import HOME, LAN, Case
 
 OFFERING = Case(ExitOverride(offer=True), LocalShares((Share(LAN, "oslo"),)))

@@ -6,9 +6,9 @@ from random import Random
 
 import pytest
 
-from smeg.host.layout import Layout
-from smeg.host.routing_rules import EXIT_RULES
-from smeg.host.rule_conflicts import RulePreemption, rule_problems
+from actors.host.layout import Layout
+from actors.host.routing_rules import EXIT_RULES
+from actors.host.rule_conflicts import RulePreemption, rule_problems
 from smeg.model.host_setup.host_plan import HostFacts, HostSettings
 from smeg.model.host_setup.kernel_routing import LOCAL_TABLE, ForeignRuleSummary, FullTunnelRule
 from tests.host.hosts import random_case

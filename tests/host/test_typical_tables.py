@@ -7,12 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from smeg.host.nft_text import table_body
-from smeg.host.packet_path import TABLE
+from smeg.model.host_setup.nft_text import TABLE, table_body
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.host.hosts import FAR_LAN, HOME, LAN, UPLINK, Case
 
 FOLDER = Path(__file__).with_name("tables")

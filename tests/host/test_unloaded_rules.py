@@ -7,12 +7,12 @@ from random import Random
 
 import pytest
 
+from actors.acl.core import LATE_RULES_SECONDS, LOAD_SECONDS, Rules
 from smeg import messages as m
-from smeg.host.rules_core import LATE_RULES_SECONDS, LOAD_SECONDS, Rules
 from smeg.model.settings.enforced_rules import FallbackPolicy
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.mesh_facts import facts_changed
-from tests.local.admins_world import MESH, AdminsWorld
+from tests.mesh.admins_world import MESH, AdminsWorld
 
 INTERFACE = "smeg-home"
 GUEST = IPv6Address("fd00::9")

@@ -5,7 +5,7 @@ from itertools import groupby
 
 import pytest
 
-from smeg.host.uplink_monitor import UplinkMonitor
+from actors.host.uplink_monitor import UplinkMonitor
 
 ANSWER = Counter(internet_answers=1)
 

@@ -6,7 +6,7 @@ import subprocess
 import sys
 from ipaddress import ip_address
 
-from smeg.edges.as_root.privilege_separation import separate_privileges
+from actors.root_helper.privilege_separation import separate_privileges
 from smeg.edges.system import root_helper
 from smeg.edges.system import root_requests as r
 from smeg.edges.system.config_source import ConfigSource

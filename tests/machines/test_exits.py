@@ -7,7 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from smeg.host.packet_path import TABLE
+from smeg.model.host_setup.nft_text import TABLE
 from tests.helpers.nodes import wait_for
 from tests.machines.bed import Bed
 from tests.machines.machine import Machine

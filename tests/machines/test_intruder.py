@@ -19,8 +19,8 @@ STATE = "/var/lib/smegmesh"
 DROP_IN = "/etc/systemd/system/smeg-node.service.d/test.conf"
 LYING_DAEMON = """
 import os, pathlib
-from smeg.edges.as_root.privilege_separation import separate_privileges
-from smeg.edges.serving.control import ControlServer
+from actors.root_helper.privilege_separation import separate_privileges
+from actors.control.edges.server import ControlServer
 from smeg.edges.system.config_source import ConfigSource
 from smeg.edges.system.sd_notify import READY, notify
 separate_privileges(ConfigSource(None, None, os.environ), clean_up=False)

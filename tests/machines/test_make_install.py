@@ -15,7 +15,7 @@ from tests.machines.trees import BARE
 from tests.machines.user import form_mesh, install, ping, wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost
 
-CHANGE_A_SOURCE = "echo >>/root/smegmesh/smeg/argument_limits.py"
+CHANGE_A_SOURCE = "echo >>/root/smegmesh/smeg/commands/argument_limits.py"
 
 
 def test_make_install_upgrades_without_loss_and_make_uninstall_leaves_only_configuration_and_keys(bed: Bed) -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import signal
 
+from actors.host.edges.table_holder import parse_copy_name
 from smeg import __version__
-from smeg.edges.host_setup.table_holder import parse_copy_name
-from smeg.host.packet_path import TABLE
+from smeg.model.host_setup.nft_text import TABLE
 from tests.helpers.nodes import wait_for, wait_for_value
 from tests.machines import packages
 from tests.machines.bed import Bed

@@ -24,7 +24,7 @@ def no_ping_lost(source: Machine, target: Machine) -> Iterator[None]:
     """Pings flow before, during and after the block. Each of them has to be answered, however late.
 
     The exception is one ping at the first renewal of the session. WireGuard may drop that ping if an end has got a test
-    packet while the mesh was formed: see `smeg/paths/evidence/initiation.py`."""
+    packet while the mesh was formed: see `smeg/paths/initiation.py`."""
     # Just after a start a tunnel may take the gossip connection for some seconds, which drops packets that are late.
     wait_for_value("the paths", lambda: (_path(source, target), _path(target, source)), ("direct", "direct"), 30)
     source.run(

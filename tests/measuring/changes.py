@@ -20,6 +20,8 @@ from statistics import median
 import orjson
 
 from scenarios.simulated.mesh_documents import WIREGUARD_PORT, MeshDocuments
+from smeg.acl.entities import ID_LENGTH
+from smeg.acl.signed_rules import SignedRules, pack
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import seal_annex
 from smeg.documents.certificates import Role
@@ -31,9 +33,7 @@ from smeg.model.addressing import ipv4
 from smeg.model.membership.rings import Rings
 from smeg.model.settings import enforced_rules
 from smeg.model.storage.stored_mesh import StoredMesh
-from smeg.replacing import replace
-from smeg.rules.entities import ID_LENGTH
-from smeg.rules.signed_rules import SignedRules, pack
+from smeg.util.replacing import replace
 from tests.measuring.joiner import MESH, PROGRAMS, Daemon, until
 from tests.measuring.neighbours import Neighbours, Person
 from tests.measuring.release import compared, released

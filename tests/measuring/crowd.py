@@ -15,13 +15,13 @@ import msgspec
 
 from scenarios.real.hosts import Process, World
 from scenarios.simulated.mesh_documents import GOSSIP_PORT, MeshDocuments
+from smeg.crdt.range_digest import EMPTY
 from smeg.documents.certificates import Role
 from smeg.documents.keys import new_secret, node_key, x25519_public
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError
-from smeg.membership.range_digest import EMPTY
-from smeg.replacing import replace
-from smeg.wire import PayloadKind, pack
+from smeg.util.replacing import replace
+from smeg.wire.payloads import PayloadKind, pack
 from tests.helpers.nodes import Node
 from tests.helpers.seeds import SEED
 from tests.measuring import emulated_clients

@@ -31,16 +31,16 @@ from random import Random
 import msgspec
 import zmq
 
+from actors.gossip.edges.descriptors import local_address
+from actors.gossip.edges.frames import HELLO_ANSWER, HELLO_FRAMES
+from actors.heartbeat.member_states import MemberState, StateUpdate
+from smeg.crdt.clocks import time_payload
+from smeg.crdt.range_digest import EMPTY
 from smeg.documents.keys import NodeKey, Secret, x25519_public
-from smeg.edges.gossip.descriptors import local_address
-from smeg.edges.gossip.frames import HELLO_ANSWER, HELLO_FRAMES
 from smeg.edges.system.zmq_monitor import monitor_events, open_monitor
-from smeg.liveness.heartbeat import HeartbeatMessage
-from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.membership.clocks import time_payload
-from smeg.membership.range_digest import EMPTY
 from smeg.messages import Channel
-from smeg.wire import PayloadKind, chunks, pack, unpack
+from smeg.wire.heartbeat import HeartbeatMessage
+from smeg.wire.payloads import PayloadKind, chunks, pack, unpack
 from tests.measuring.emulated_heartbeats import EmulatedHeartbeats
 from tests.measuring.shared_knowledge import EPOCH_SECONDS, SharedKnowledge
 

@@ -1,5 +1,5 @@
 """The heartbeats that emulated clients send and get as datagrams. All clients share one socket, and are named by their
-numbers. `smeg/edges/gossip/udp_heartbeats.py` describes the offers."""
+numbers. `actors/gossip/edges/udp_heartbeats.py` describes the offers."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import socket
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from smeg.edges.gossip.heartbeat_format import (
+from actors.gossip.edges.heartbeat_format import (
     KEY_ID_BYTES,
     MAC_KEY_BYTES,
     MAX_DATAGRAM_BYTES,
@@ -17,10 +17,10 @@ from smeg.edges.gossip.heartbeat_format import (
     seal,
     unseal,
 )
-from smeg.edges.gossip.udp_heartbeats import MAX_ATTEMPTS, OFFER_FIRST_WAIT, OFFER_MAX_WAIT
+from actors.gossip.edges.udp_heartbeats import MAX_ATTEMPTS, OFFER_FIRST_WAIT, OFFER_MAX_WAIT
 from smeg.edges.system.sockets import set_receive_buffer
 from smeg.errors import RemoteError
-from smeg.wire import PayloadKind, pack
+from smeg.wire.payloads import PayloadKind, pack
 
 RECEIVE_BUFFER = 16 << 20
 MOST_READ = 20_000

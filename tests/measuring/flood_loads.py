@@ -11,10 +11,10 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 
+from actors.gossip.edges.curve import MORE, CurveClient
+from actors.gossip.edges.frames import HELLO_FRAMES
+from actors.gossip.edges.zmtp import ProtocolError
 from smeg.documents.keys import Secret
-from smeg.edges.gossip.curve import MORE, CurveClient
-from smeg.edges.gossip.frames import HELLO_FRAMES
-from smeg.edges.gossip.zmtp import ProtocolError
 
 BYTES_PER_SECOND = 20e6
 MAX_HELD = 2000

@@ -18,15 +18,15 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+from actors.control.edges.server import call
 from scenarios.simulated.mesh_documents import GOSSIP_PORT, MeshDocuments
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, new_secret, node_key, x25519_public
 from smeg.documents.tokens import Contact
 from smeg.edges.disk.store import Store
-from smeg.edges.serving.control import call
 from smeg.errors import LocalError
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.measuring.neighbours import Neighbours, Person
 from tests.measuring.processes import processor_seconds, resident_mib
 

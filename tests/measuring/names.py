@@ -19,18 +19,18 @@ from ipaddress import IPv6Address
 from multiprocessing.connection import Connection
 from pathlib import Path
 
+from actors.dns.edges.dns_server import DnsServer
+from actors.dns.responder import Responder
 from scenarios.simulated.mesh_documents import MeshDocuments
 from smeg import messages as m
+from smeg.crdt.document_store import DocumentStore
+from smeg.dns.zone import Zone
 from smeg.documents.certificates import Role
 from smeg.documents.keys import new_secret, node_key, x25519_public
 from smeg.documents.verifier import Verifier
-from smeg.edges.serving.dns_server import DnsServer
-from smeg.membership.document_store import DocumentStore
 from smeg.model.mesh_facts import MeshFacts
-from smeg.names.responder import Responder
-from smeg.names.zone import Zone
-from smeg.replacing import replace
-from smeg.schedule import Schedule
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 
 MESH = "bench"
 HERE = IPv6Address("::1")

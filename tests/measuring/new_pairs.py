@@ -13,8 +13,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
+from actors.host.check_times import TUNNELS_ONLY_CHECK_EVERY
 from scenarios.real.hosts import World
-from smeg.host.check_times import TUNNELS_ONLY_CHECK_EVERY
 from tests.helpers.nodes import Node
 from tests.measuring.many_daemons import MESH, PEERS, PING_SECONDS, TARGETS, Figures, ManyDaemons
 from tests.measuring.processes import processes_of, processor_seconds

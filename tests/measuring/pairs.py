@@ -17,9 +17,9 @@ from itertools import combinations_with_replacement
 from pathlib import Path
 from typing import Any
 
+from actors.control.edges.server import call
 from scenarios.real.hosts import Host, World
 from scenarios.real.nat import FIREWALL, Nat
-from smeg.edges.serving.control import call
 from smeg.errors import LocalError
 from tests.measuring.processes import speed
 

@@ -14,8 +14,8 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
+from actors.control.edges.server import call
 from scenarios.real.hosts import HOME, Host, Process, World
-from smeg.edges.serving.control import call
 from smeg.errors import LocalError
 
 MESH = "beside"

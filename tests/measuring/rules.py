@@ -15,14 +15,14 @@ from statistics import median
 import orjson
 
 from scenarios.real.hosts import Host, World
+from smeg.acl.entities import INTERNET_ENTITY, Entity, Kind
+from smeg.acl.nft_table import open_filter, rules_filter
+from smeg.acl.signed_rules import SignedRules
+from smeg.acl.targets import targets
 from smeg.documents.keys import NodeKey
 from smeg.edges.firewalls.nftables import replacement_script
-from smeg.host.nft_text import changed_elements, table_body
-from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.host_setup.host_plan import Filter
-from smeg.rules.entities import INTERNET_ENTITY, Entity, Kind
-from smeg.rules.signed_rules import SignedRules
-from smeg.rules.targets import targets
+from smeg.model.host_setup.nft_text import changed_elements, table_body
 from tests.measuring.processes import speed
 from tests.measuring.programs import MESH as MESH_OF_DAEMONS
 from tests.measuring.programs import Smegmesh, ask

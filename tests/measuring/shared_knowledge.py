@@ -11,12 +11,12 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from math import inf
 
+from actors.heartbeat.member_states import MemberStates, StateUpdate, read_update
+from actors.heartbeat.roll_call import RollCall, read
+from smeg.crdt.document_store import DocumentStore
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
-from smeg.liveness.member_states import MemberStates, StateUpdate, read_update
-from smeg.liveness.roll_call import RollCall, read
-from smeg.membership.document_store import DocumentStore
-from smeg.wire import unpack
+from smeg.wire.payloads import unpack
 
 EPOCH_SECONDS = 5.0
 REMEMBERED_PAYLOADS = 64

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from random import Random
 
+from actors.membership.core import Membership
 from smeg import messages as m
+from smeg.crdt.document_store import DocumentStore
 from smeg.documents.signing import Document
-from smeg.membership.core import Membership
-from smeg.membership.document_store import DocumentStore
-from smeg.wire import PayloadKind, pack
+from smeg.wire.payloads import PayloadKind, pack
 from tests.helpers.builders import VERIFIER, WALL, MadeMesh, Node
 
 MESH = MadeMesh("membership")

@@ -9,18 +9,18 @@ from collections import deque
 from collections.abc import Iterable
 from random import Random
 
+from actors.membership.core import Membership
+from actors.membership.state_transfer import StateTransfer
+from actors.mesh.record import contents_of
 from smeg import messages as m
-from smeg.core import Message
+from smeg.crdt.document_store import DocumentStore
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import EPHEMERAL_LEASE_SECONDS, OwnRecord
 from smeg.documents.signing import document_hash
 from smeg.documents.tallies import INVITE_PREFIX_BYTES, uses_by_invite
-from smeg.local.record import contents_of
-from smeg.membership.core import Membership
-from smeg.membership.document_store import DocumentStore
-from smeg.membership.state_transfer import StateTransfer
-from smeg.replacing import replace
-from smeg.wire import PayloadKind, chunks
+from smeg.util.core import Message
+from smeg.util.replacing import replace
+from smeg.wire.payloads import PayloadKind, chunks
 from tests.helpers.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, grant
 
 HOUR = 3600

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from smeg.crdt.replica import Replica
 from smeg.documents.annexes import Annex
 from smeg.documents.records import Record
 from smeg.documents.removes import AdminDocument, Leave
-from smeg.membership.replica import Replica
 from tests.helpers.builders import Node, NodeStore
 
 Statement = Record | Leave | AdminDocument | Annex

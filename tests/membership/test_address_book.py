@@ -16,10 +16,10 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
 from smeg.errors import RemoteError
-from smeg.membership.address_book import RESPONSE_CHANNELS, AddressBook
 from smeg.messages import Channel
 from smeg.model.membership.members import Members
-from smeg.replacing import replace
+from smeg.paths.address_book import RESPONSE_CHANNELS, AddressBook
+from smeg.util.replacing import replace
 from tests.helpers.builders import QUICK, MadeMesh, Node, grant
 from tests.membership.replicas import store_with
 

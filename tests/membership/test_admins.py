@@ -9,6 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.crdt.replica import Replica
+from smeg.crdt.roster import Roster, Verdict
 from smeg.documents.admin_documents import (
     admin_fields,
     invite_fields,
@@ -22,8 +24,6 @@ from smeg.documents.keys import node_key
 from smeg.documents.records import MAX_LIST_ENTRIES
 from smeg.documents.remove_keys import admin_change_key
 from smeg.documents.signing import Kind, encode, seal
-from smeg.membership.replica import Replica
-from smeg.membership.roster import Roster, Verdict
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeStore, remove_of
 
 MESH = MadeMesh("admins")

@@ -8,14 +8,14 @@ from itertools import permutations
 
 import pytest
 
+from actors.membership.admission import Admission, MembershipEnded
 from smeg.documents.admin_documents import root_certificate, seal_admin_change
 from smeg.documents.certificates import AdminCertificate, Grant, Role, certify_node
 from smeg.documents.keys import possession_proof, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.documents.signing import Document, read
 from smeg.errors import RemoteError
-from smeg.membership.admission import Admission, MembershipEnded
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, NodeStore, grant, secret
 from tests.membership.replicas import store_with
 

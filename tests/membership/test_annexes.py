@@ -10,13 +10,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.crdt import replica as replica_module
+from smeg.crdt.document_store import ANNEX_BYTES_RATE, ANNEXES_BURST
+from smeg.crdt.replica import Outcome, Replica
 from smeg.documents.annexes import MAX_COUNTER_LEAD, Annex, seal_annex
 from smeg.documents.records import OwnRecord, Record
 from smeg.documents.signing import Document, read
-from smeg.membership import replica as replica_module
-from smeg.membership.document_store import ANNEX_BYTES_RATE, ANNEXES_BURST
-from smeg.membership.replica import Outcome, Replica
-from smeg.rate_limits import TokenBuckets
+from smeg.util.rate_limits import TokenBuckets
 from tests.helpers.builders import QUICK, WALL, MadeMesh, Node, NodeStore, annex_of, record_of, remove_of
 from tests.membership.replicas import Statement, contents, fill, merged, replica_of
 

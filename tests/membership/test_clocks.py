@@ -6,15 +6,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.runtimes.address import ActorKind
-from actors.runtimes.virtual import WALL_START
+from actors.runtime.address import ActorKind
+from actors.runtime.virtual import WALL_START
 from smeg import messages as m
-from smeg.clock_check import TOLERATED_SKEW_SECONDS, skew_text
+from smeg.crdt.clocks import Clocks, time_payload
 from smeg.documents.keys import NodeKey
-from smeg.membership.clocks import Clocks, time_payload
-from smeg.wire import unpack
+from smeg.problems.clock_check import TOLERATED_SKEW_SECONDS, skew_text
+from smeg.wire.payloads import unpack
 from tests.helpers.builders import QUICK, WALL
-from tests.local.worlds import UntracedWorld, codes
+from tests.mesh.worlds import UntracedWorld, codes
 
 
 @QUICK

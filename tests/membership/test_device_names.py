@@ -9,17 +9,17 @@ from ipaddress import IPv6Address
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.dns.zone import Target, Zone
+from smeg.dns.zone_meshes import reverse_name
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import EMPTY_PROFILE
 from smeg.model.devices.device_list import LABEL, Device, body
 from smeg.model.membership.members import Members
-from smeg.names.zone import Target, Zone
-from smeg.names.zone_meshes import reverse_name
+from tests.dns.named_meshes import HOME, SERVER, alias, id_of, labels, members, show
 from tests.helpers.builders import QUICK, WALL
 from tests.helpers.mesh_facts import facts_changed
-from tests.names.named_meshes import HOME, SERVER, alias, id_of, labels, members, show
-from tests.routing.routed_meshes import annex
+from tests.routing_table.routed_meshes import annex
 
 NAMES = ("a", "b", "phone", "printer")
 profiles = st.sampled_from([EMPTY_PROFILE, alias("b"), alias("phone")])

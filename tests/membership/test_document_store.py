@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.membership.document_store import MAX_AUTHORS, DocumentStore
-from smeg.membership.roster import Roster
-from smeg.replacing import replace
-from smeg.wire import MAX_PAYLOAD, unpack
+from smeg.crdt.document_store import MAX_AUTHORS, DocumentStore
+from smeg.crdt.roster import Roster
+from smeg.util.replacing import replace
+from smeg.wire.payloads import MAX_PAYLOAD, unpack
 from tests.helpers.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, NodeStore, grant
 from tests.membership.universe import universe
 

@@ -8,11 +8,11 @@ from types import FrameType
 
 import pytest
 
+from actors.membership.core import Membership
+from actors.membership.snapshots import CLOCK_CHECK_SECONDS
 from smeg import messages as m
+from smeg.crdt.document_store import DocumentStore
 from smeg.documents.signed_settings import seal_setting
-from smeg.membership.core import Membership
-from smeg.membership.document_store import DocumentStore
-from smeg.membership.snapshots import CLOCK_CHECK_SECONDS
 from smeg.model.addressing import ipv4
 from smeg.model.devices import device_list, evictions
 from smeg.model.devices.device_list import NEVER, Device

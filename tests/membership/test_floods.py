@@ -11,13 +11,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg import messages as m
+from smeg.crdt import chain
+from smeg.crdt.chain import EXTRA_CREDENTIALS
+from smeg.crdt.document_store import RECORDS_BURST
+from smeg.crdt.roster import Verdict
 from smeg.documents.admin_documents import confirmation_part, seal_confirmation, seal_expired_tokens
 from smeg.documents.verifier import Verifier
-from smeg.membership import chain
-from smeg.membership.chain import EXTRA_CREDENTIALS
-from smeg.membership.document_store import RECORDS_BURST
-from smeg.membership.roster import Verdict
-from smeg.wire import PayloadKind, pack, unpack
+from smeg.wire.payloads import PayloadKind, pack, unpack
 from tests.helpers.builders import DAY, WALL, MadeMesh, Node, NodeStore
 from tests.membership import cores
 

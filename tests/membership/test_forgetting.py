@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from smeg.crdt.roster import Verdict
 from smeg.documents.admin_documents import seal_forgotten_records
 from smeg.documents.records import MAX_LIST_ENTRIES
-from smeg.membership.roster import Verdict
 from tests.helpers.builders import WALL, MadeMesh, NodeStore, record_of, secret
 
 MESH = MadeMesh("forgetting")

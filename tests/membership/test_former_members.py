@@ -1,6 +1,6 @@
 """What a command says about a node that is no longer a member."""
 
-from smeg.membership.former_members import FormerMembers
+from smeg.crdt.former_members import FormerMembers
 from tests.helpers.builders import MadeMesh
 from tests.membership.replicas import store_with
 

@@ -7,15 +7,15 @@ from random import Random
 import pytest
 
 from smeg import messages as m
+from smeg.crdt import history
+from smeg.crdt.document_store import DocumentStore
+from smeg.crdt.roster import Verdict
 from smeg.documents.certificates import Role
 from smeg.documents.keys import possession_proof, x25519_public
 from smeg.documents.records import MAX_RECORD_BYTES, OwnRecord
 from smeg.documents.tallies import MAX_COUNTS, Count, Tally, read_tally, uses_by_invite
-from smeg.membership import history
-from smeg.membership.document_store import DocumentStore
-from smeg.membership.roster import Verdict
-from smeg.replacing import replace
-from smeg.wire import PayloadKind, pack, unpack
+from smeg.util.replacing import replace
+from smeg.wire.payloads import PayloadKind, pack, unpack
 from tests.helpers.builders import DAY, VERIFIER, Node, grant, record_of
 from tests.membership.fleet import HOUR, STEP, Fleet, Peer
 

@@ -7,14 +7,14 @@ from collections.abc import Iterable
 
 import pytest
 
+from actors.membership import repair_rounds
+from actors.membership.core import Membership
 from scenarios.simulated.simulation import World
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.signing import Document
-from smeg.membership import repair_rounds
-from smeg.membership.core import Membership
-from smeg.wire import PayloadKind
+from smeg.util.core import Message
+from smeg.wire.payloads import PayloadKind
 from tests.helpers.builders import Node
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, spread
 

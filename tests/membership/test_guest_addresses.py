@@ -6,7 +6,7 @@ import pytest
 
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import wireguard_text
-from tests.local.admins_world import MESH, AdminsWorld
+from tests.mesh.admins_world import MESH, AdminsWorld
 
 PHONE_KEY = b"p" * 32
 

@@ -12,14 +12,14 @@ import pytest
 
 from scenarios.simulated.simulation import Host
 from smeg.cli.access.history import verify_history
+from smeg.crdt.history import entries
 from smeg.documents.admin_documents import seal_evict
 from smeg.documents.keys import base64, from_base64
 from smeg.documents.removes import Remove
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
-from smeg.membership.history import entries
 from tests.helpers.builders import MadeMesh, NodeStore
-from tests.local.worlds import UntracedWorld, quick_mesh
+from tests.mesh.worlds import UntracedWorld, quick_mesh
 
 Events = list[tuple[str, str, str]]
 

@@ -12,14 +12,14 @@ import orjson
 import pytest
 
 from smeg.cli.access.history import verify_history
+from smeg.crdt.history import entries
 from smeg.documents.signed_settings import seal_setting
-from smeg.membership.history import entries
 from smeg.model.devices.evictions import setting_name
 from smeg.model.settings import name_merging
 from smeg.model.settings.name_merging import RecordWrite
 from smeg.model.settings.setting_kinds import KINDS
 from tests.helpers.builders import WALL, MadeMesh, NodeStore
-from tests.local.admins_world import AdminsWorld
+from tests.mesh.admins_world import AdminsWorld
 from tests.released import programs
 from tests.released.kept import COMMITS
 

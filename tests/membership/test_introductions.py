@@ -3,10 +3,10 @@
 import pytest
 
 from smeg import messages as m
+from smeg.crdt.introduction import introduction_payload
 from smeg.documents.admin_documents import seal_forgotten_records
 from smeg.documents.keys import x25519_public
-from smeg.membership.introductions import introduction_payload
-from smeg.wire import PayloadKind, pack, unpack
+from smeg.wire.payloads import PayloadKind, pack, unpack
 from tests.helpers.builders import WALL, record_of
 from tests.membership.cores import MESH, OWN, TALKER, core
 

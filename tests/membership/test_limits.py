@@ -6,14 +6,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.membership.recovery import Recovery
+from smeg.crdt.roster import Verdict
 from smeg.documents.limits import NO_ACCESS, UNLIMITED, Limit, read_limit, write_limit
 from smeg.documents.signed_settings import seal_setting
 from smeg.documents.version_vectors import CausalContext
-from smeg.membership.recovery import Recovery
-from smeg.membership.roster import Verdict
 from smeg.model.addressing.ipv4 import parse_mapped
 from smeg.model.settings.limits import Holder, holder_in
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, NodeStore, grant
 
 MESH = MadeMesh("limits")

@@ -1,7 +1,7 @@
 """The manifest lists the documents that restrict access, so that a node without them fails closed."""
 
+from actors.membership.recovery import Recovery
 from smeg.documents.signed_settings import seal_setting
-from smeg.membership.recovery import Recovery
 from smeg.model.settings.enforced_rules import SETTING
 from smeg.model.storage.manifest import Loss, Topic
 from tests.helpers.builders import WALL, MadeMesh, NodeStore

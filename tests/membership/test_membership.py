@@ -8,21 +8,21 @@ from typing import TypeVar
 
 import pytest
 
+from actors.membership import core as membership
+from actors.membership import repair_sessions
+from actors.membership.core import Membership
 from smeg import messages as m
-from smeg.core import Message
+from smeg.crdt.document_store import DocumentStore
+from smeg.crdt.introduction import introduction_payload
+from smeg.crdt.range_digest import EMPTY
+from smeg.crdt.reused_counters import ALARM_SECONDS, COUNTER_SKIP
 from smeg.documents.annexes import seal_annex
 from smeg.documents.keys import possession_proof, x25519_public
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Document
-from smeg.membership import core as membership
-from smeg.membership import repair_sessions
-from smeg.membership.core import Membership
-from smeg.membership.document_store import DocumentStore
-from smeg.membership.introductions import introduction_payload
-from smeg.membership.range_digest import EMPTY
-from smeg.membership.reused_counters import ALARM_SECONDS, COUNTER_SKIP
-from smeg.membership.rumours import RUMOUR_WINDOW
-from smeg.wire import PayloadKind, pack, unpack
+from smeg.model.timeouts import RUMOUR_WINDOW
+from smeg.util.core import Message
+from smeg.wire.payloads import PayloadKind, pack, unpack
 from tests.helpers.builders import VERIFIER, WALL, Node, grant
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, received, spread
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.crdt.name_conflicts import NameConflictCheck, name_keepers
+from smeg.dns.index import MeshNames
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.membership.name_conflicts import NameConflictCheck, name_keepers
 from smeg.model.membership.members import Members
-from smeg.names.index import MeshNames
-from smeg.schedule import Schedule
+from smeg.util.schedule import Schedule
 from tests.helpers.builders import QUICK, MadeMesh, NodeStore
 
 HOME = MadeMesh("home")

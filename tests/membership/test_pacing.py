@@ -7,21 +7,21 @@ from itertools import pairwise
 
 import pytest
 
-from smeg import messages as m
-from smeg.documents.certificates import Role
-from smeg.documents.keys import x25519_public
-from smeg.documents.records import OwnRecord, read_record
-from smeg.membership import repair_sessions, rumours
-from smeg.membership.introductions import introduction_payload
-from smeg.membership.join_bursts import (
+from actors.membership import repair_sessions, rumours
+from actors.membership.join_bursts import (
     BATCH_SECONDS,
     CHANGE_BUCKET_CAPACITY,
     JOIN_BUCKET_CAPACITY,
     LONGEST_BATCH_SECONDS,
     QUIET_SECONDS,
 )
-from smeg.membership.repair_sessions import TOTAL_REPAIR_BURST, ResponseLimits
-from smeg.wire import PayloadKind, pack, unpack
+from actors.membership.repair_sessions import TOTAL_REPAIR_BURST, ResponseLimits
+from smeg import messages as m
+from smeg.crdt.introduction import introduction_payload
+from smeg.documents.certificates import Role
+from smeg.documents.keys import x25519_public
+from smeg.documents.records import OwnRecord, read_record
+from smeg.wire.payloads import PayloadKind, pack, unpack
 from tests.helpers.builders import grant
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, received
 

@@ -8,10 +8,10 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.crdt.presence import YEAR
 from smeg.documents.keys import NodeKey
 from smeg.documents.presence_reports import KEY_PREFIX_BYTES, MAX_REPORT_ENTRIES, PresenceReport, read_presence_report
 from smeg.documents.records import OwnRecord
-from smeg.membership.presence import YEAR
 from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeStore, grant
 
 MESH = MadeMesh("presence")

@@ -6,7 +6,7 @@ from itertools import product
 
 import pytest
 
-from tests.local.worlds import UntracedWorld, only_via
+from tests.mesh.worlds import UntracedWorld, only_via
 
 pytestmark = pytest.mark.slow
 

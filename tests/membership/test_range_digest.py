@@ -7,8 +7,8 @@ from hashlib import blake2b
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.crdt.range_digest import DIGEST_BYTES, EMPTY, LEAF, MAX_DEPTH, RangeDigest
 from smeg.documents.keys import NodeKey
-from smeg.membership.range_digest import DIGEST_BYTES, EMPTY, LEAF, MAX_DEPTH, RangeDigest
 from tests.helpers.builders import QUICK
 
 # These keys have few different beginnings, so that some ranges are crowded and some trees are deep.

@@ -7,6 +7,7 @@ from itertools import permutations
 
 import pytest
 
+from smeg.crdt.roster import Verdict
 from smeg.documents.admin_documents import (
     root_certificate,
     seal_admin_change,
@@ -16,8 +17,7 @@ from smeg.documents.admin_documents import (
 from smeg.documents.certificates import AdminCertificate, certify_node
 from smeg.documents.keys import Secret, node_key, x25519_public
 from smeg.documents.removes import HistoryList
-from smeg.membership.roster import Verdict
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.builders import VERIFIER, WALL, MadeMesh, NodeStore
 from tests.membership.replicas import store_with
 

@@ -9,13 +9,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.crdt import repair
+from smeg.crdt.document_store import DocumentStore
+from smeg.crdt.range_digest import DIGEST_BYTES, EMPTY, FAN_OUT
+from smeg.crdt.repair import MAX_LISTED, MAX_RANGES
 from smeg.documents.annexes import MAX_ANNEXES
 from smeg.errors import RemoteError
-from smeg.membership import repair
-from smeg.membership.document_store import DocumentStore
-from smeg.membership.range_digest import DIGEST_BYTES, EMPTY, FAN_OUT
-from smeg.membership.repair import MAX_LISTED, MAX_RANGES
-from smeg.wire import PayloadKind, pack, unpack
+from smeg.wire.payloads import PayloadKind, pack, unpack
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, Node
 from tests.membership.replicas import merged
 

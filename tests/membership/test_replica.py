@@ -10,10 +10,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.crdt.replica import Outcome, Replica
 from smeg.documents.records import MAX_COUNTER_STEP, Record
 from smeg.documents.removes import Remove
 from smeg.errors import RemoteError
-from smeg.membership.replica import Outcome, Replica
 from tests.helpers.builders import QUICK, VERIFIER, MadeMesh, Node, NodeStore, annex_of, record_of, remove_of
 from tests.membership.replicas import fill, merged, replica_of
 from tests.membership.universe import universe

@@ -8,11 +8,11 @@ from itertools import permutations
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from smeg.crdt.roster import Roster, Verdict
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import Record
 from smeg.documents.removes import Confirmation, Leave, NodeEviction, Remove, Revocation
-from smeg.membership.roster import Roster, Verdict
 from tests.helpers.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, Node, NodeStore, grant
 from tests.membership.replicas import store_with
 from tests.membership.universe import universe

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.crdt.history import entries
 from smeg.documents.admin_documents import root_certificate, seal_admin_change
 from smeg.documents.signed_settings import MAX_VALUE_BYTES, PART_BYTES, highest_versions, seal_setting
-from smeg.membership.history import entries
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeStore
 
 MESH = MadeMesh("settings")

@@ -7,20 +7,20 @@ from random import Random
 
 import pytest
 
-from smeg import messages as m
-from smeg.errors import RemoteError
-from smeg.membership.core import Membership
-from smeg.membership.document_store import DocumentStore
-from smeg.membership.state_transfer import (
+from actors.membership.core import Membership
+from actors.membership.state_transfer import (
     INTERRUPTED_AFTER,
     OVERDUE_AFTER,
     StateTransfer,
     read_part,
     read_taken_numbers,
 )
+from smeg import messages as m
+from smeg.crdt.document_store import DocumentStore
+from smeg.errors import RemoteError
 from smeg.model.membership.initial_sync import InitialSync
-from smeg.replacing import replace
-from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack, unpack
+from smeg.util.replacing import replace
+from smeg.wire.payloads import MAX_PAYLOAD, PayloadKind, chunks, pack, unpack
 from tests.helpers.builders import VERIFIER, WALL, Invite, MadeMesh, Node, NodeStore
 
 MESH = MadeMesh("first state")

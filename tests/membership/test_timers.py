@@ -4,13 +4,13 @@ from random import Random
 
 import pytest
 
+from actors.membership.repair_rounds import RepairRounds
+from actors.membership.setting_timers import SettingTimers
+from smeg.crdt.clocks import Clocks
 from smeg.documents.certificates import Role
 from smeg.documents.signed_settings import seal_setting
-from smeg.membership.clocks import Clocks
-from smeg.membership.repair_rounds import RepairRounds
-from smeg.membership.setting_timers import SettingTimers
 from smeg.model.settings.enforced_rules import SETTING
-from smeg.schedule import Schedule
+from smeg.util.schedule import Schedule
 from tests.helpers.builders import DAY, WALL, MadeMesh, NodeStore, grant, remove_of
 
 MESH = MadeMesh("timers")

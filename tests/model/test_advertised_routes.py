@@ -26,7 +26,7 @@ from smeg.model.routes.advertised_routes import (
     unpack_routes,
 )
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.builders import QUICK, secret
 
 MESHES = [mesh_id(bytes([number]) * 32) for number in range(5)]

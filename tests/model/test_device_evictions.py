@@ -20,12 +20,12 @@ from smeg.model.devices.device_list import Device, body
 from smeg.model.devices.device_names import find_device
 from smeg.model.devices.evictions import LABEL, MAX_EVICTED, NOBODY, evicted_by_annexes, read_evictions, signed_body
 from smeg.model.membership.members import Members
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.daemons.simulated import world
+from tests.dns.named_meshes import HOME, alias, members
 from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, secret
 from tests.helpers.mesh_facts import facts_of
-from tests.names.named_meshes import HOME, alias, members
-from tests.routing.routed_meshes import annex
+from tests.routing_table.routed_meshes import annex
 
 OTHER = MadeMesh("another mesh")
 keys = st.sets(st.binary(min_size=32, max_size=32), min_size=1, max_size=MAX_EVICTED).map(frozenset)

@@ -12,15 +12,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.mesh.mesh_creation import create_mesh
 from scenarios.real.hosts import World
+from smeg.client.wg_quick import single_peer_config
 from smeg.documents.addresses import host_prefix, overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, Secret, from_wireguard_text, wireguard_text, x25519_public
 from smeg.documents.records import Route
 from smeg.edges.disk.mesh_description import encode, parse
 from smeg.errors import LocalError
-from smeg.interface.wg_quick import single_peer_config
-from smeg.local.mesh_creation import create_mesh
 from smeg.model.devices.device_list import (
     LABEL,
     LIFETIME,
@@ -33,7 +33,7 @@ from smeg.model.devices.device_list import (
     with_device,
     without_device,
 )
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.builders import QUICK, WALL
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
 from tests.helpers.loopback import daemon_factory, form_mesh
@@ -41,7 +41,7 @@ from tests.helpers.mesh_facts import facts_changed, facts_of
 from tests.helpers.nodes import Node, wait_for
 from tests.helpers.nodes import form_mesh as form_real_mesh
 from tests.helpers.typed import typed
-from tests.routing.routed_meshes import PLAIN, Daemon, Meshes, annex
+from tests.routing_table.routed_meshes import PLAIN, Daemon, Meshes, annex
 
 PHONE = Device("phone", b"\1" * 32, WALL + 100)
 LAPTOP = Device("laptop", b"\2" * 32, WALL + 200)

@@ -15,7 +15,7 @@ from smeg.model.addressing.ipv4 import derived_network, exported_device_address,
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, NEVER, Device
 from smeg.model.devices.numbers import assignable_numbers, choose_address, device_addresses, why_without_ipv4
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 MESH = "b" * 32
 NETWORK = derived_network(MESH)

@@ -15,9 +15,9 @@ from smeg.errors import LocalError
 from smeg.model.addressing import ipv4
 from smeg.model.membership.members import Members
 from smeg.model.routes.local_shares import read_network
+from tests.dns.named_meshes import member
 from tests.helpers.builders import QUICK, WALL, MadeMesh, remove_of
 from tests.helpers.mesh_facts import facts_of
-from tests.names.named_meshes import member
 
 MESH = "m" * 52
 HOME = MadeMesh("home")

@@ -11,7 +11,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.model.membership.members import Members, Ranks
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.builders import QUICK, MadeMesh, NodeStore, grant
 
 KEYS = st.sets(st.integers(0, 60).map(lambda number: NodeKey(bytes([number]) * 32)), max_size=30)

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from smeg.dns.named_mesh import NamedMesh
 from smeg.documents.limits import Limit
 from smeg.documents.profile import NodeProfile
 from smeg.model.addressing import ipv4, seniority
@@ -16,11 +17,10 @@ from smeg.model.devices.numbers import assignable_numbers
 from smeg.model.membership.members import Members
 from smeg.model.routes import shares
 from smeg.model.routes.shares import Share
-from smeg.names.named_mesh import NamedMesh
-from smeg.replacing import replace
+from smeg.util.replacing import replace
+from tests.dns.named_meshes import HOME, member
 from tests.helpers.builders import WALL, grant
 from tests.helpers.mesh_facts import facts_of
-from tests.names.named_meshes import HOME, member
 
 LABELS = ["web", "db", "wiki", "mac", "phone"]
 NETWORK, LAN = ipv4.derived_network(HOME.id), IPv4Network("192.168.1.0/24")

@@ -20,7 +20,7 @@ from smeg.model.routes.shares import (
     range_of,
     read_annex,
 )
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.builders import QUICK
 
 MESH = IPv4Network("10.7.0.0/16")

@@ -8,10 +8,10 @@ from itertools import count
 from math import inf
 from random import Random
 
+from actors.paths.core import Paths
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.paths.agreements.core import Paths
+from smeg.util.core import Message
 from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore
 
 MESH = MadeMesh("home")

@@ -7,12 +7,12 @@ from collections.abc import Callable
 from itertools import count
 from random import Random
 
+from actors.paths.core import Paths
+from actors.paths.ml_kem import INSTALLED
 from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import Secret
 from smeg.model.tunnels.interface import PeerStats
-from smeg.paths.agreements.core import Paths
-from smeg.paths.agreements.ml_kem import INSTALLED
 from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore, grant
 
 MESH = MadeMesh("home")

@@ -9,14 +9,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.paths.detours import HIGHER_KEY_DELAY
+from actors.paths.path_messages import Kind, PathMessage, forward, read, write
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.model.tunnels.interface import PeerStats
-from smeg.paths.agreements.detours import HIGHER_KEY_DELAY
-from smeg.paths.agreements.path_messages import Kind, PathMessage, forward, read, write
+from smeg.util.core import Message
 from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, store_of
 
 Pair = frozenset[NodeKey]

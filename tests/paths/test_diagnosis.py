@@ -6,15 +6,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.paths.sequence_numbers import SequenceNumbers
+from actors.wireguard_device.diagnosis import steps
+from actors.wireguard_device.diagnosis.causes import CLOCK_TOLERANCE, Observation, diagnose
+from actors.wireguard_device.diagnosis.initiator import FIRST_TEST_AFTER, Initiator
+from actors.wireguard_device.diagnosis.responder import RESET_INTERVAL, Responder
 from smeg.errors import RemoteError
 from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.path_state import Cause, Diagnosis
-from smeg.paths.agreements.sequence_numbers import SequenceNumbers
-from smeg.paths.diagnosis import steps
-from smeg.paths.diagnosis.causes import CLOCK_TOLERANCE, Observation, diagnose
-from smeg.paths.diagnosis.initiator import FIRST_TEST_AFTER, Initiator
-from smeg.paths.diagnosis.responder import RESET_INTERVAL, Responder
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.builders import QUICK, WALL
 from tests.paths.random_networks import started_stage
 from tests.paths.sample_members import everybody, peers

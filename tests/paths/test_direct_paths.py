@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from actors.paths.direct_paths import IDLE_TIMEOUT
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint, on_local_networks
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.model.tunnels.interface import PeerStats
-from smeg.paths.agreements.direct_paths import IDLE_TIMEOUT
+from smeg.util.core import Message
 from tests.helpers.builders import NodeStore, grant
 from tests.paths import cores
 from tests.paths.cores import MESH, Cores

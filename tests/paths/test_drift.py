@@ -2,13 +2,13 @@
 
 import pytest
 
-from actors.runtimes.address import ActorKind
+from actors.runtime.address import ActorKind
+from actors.wireguard_device.monitor import FAST_POLL
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
-from smeg.interface.monitor import FAST_POLL
 from smeg.messages import EndpointsNeeded
+from smeg.model.tunnels.flow import MOVE_GRACE
 from smeg.model.tunnels.path_state import LOCALHOST, is_by_tcp
-from smeg.relaying.table import MOVE_GRACE
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import STEP, talk
 

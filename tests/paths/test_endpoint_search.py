@@ -14,7 +14,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
-from smeg.paths.evidence.endpoint_search import (
+from smeg.paths.endpoint_search import (
     ATTEMPT_TIMEOUT,
     FIRST_TIMEOUT,
     LONG_TIMEOUT,

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
+from actors.paths.evictions import MAX_ASKED, REQUEST_INTERVAL
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
-from smeg.paths.agreements.evictions import MAX_ASKED, REQUEST_INTERVAL
-from tests.local.worlds import UntracedWorld
+from tests.mesh.worlds import UntracedWorld
 from tests.paths.cores import KEYS, MESH, NODES, Cores, store_of
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.wireguard_device.inherited_paths import inherited_paths
 from smeg.documents.keys import NodeKey
-from smeg.interface.desired_state import desired_state
 from smeg.paths.derived_paths import DerivedPaths
-from smeg.paths.inherited_paths import inherited_paths
+from smeg.paths.desired_state import desired_state
 from smeg.paths.view import View
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.builders import QUICK
 from tests.paths.agreements import states
 from tests.paths.sample_members import ANY_RELAYS, NOBODY, clients, first_endpoint, peers, view_of

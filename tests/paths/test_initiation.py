@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
-from smeg.paths.evidence.initiation import ENTROPY_BYTES, initiation, is_response_to
+from smeg.paths.initiation import ENTROPY_BYTES, initiation, is_response_to
 
 PORT = 51820
 OWN, KNOCKING, STRANGE = (Secret(bytes([number]) * 32) for number in (1, 2, 3))

@@ -11,13 +11,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.paths.key_agreement import Parties, accept, complete, fingerprint, offer
+from actors.paths.key_messages import KeyMessage, Step, pack, read
+from actors.paths.ml_kem import INSTALLED
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.paths.agreements.key_agreement import Parties, accept, complete, fingerprint, offer
-from smeg.paths.agreements.key_messages import KeyMessage, Step, pack, read
-from smeg.paths.agreements.ml_kem import INSTALLED
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.paths.key_exchange_bench import Couple
 
 ONE, TWO = (NodeKey(b"1" * 32), b"a" * 32), (NodeKey(b"2" * 32), b"b" * 32)
@@ -107,7 +107,7 @@ OLD_OPENSSL = "from cryptography.hazmat.backends.openssl import backend; backend
 
 @pytest.mark.parametrize("installation", [OLD_PACKAGE, OLD_OPENSSL], ids=["package", "openssl"])
 def test_an_installation_without_ml_kem_is_recognized(installation: str) -> None:
-    script = f"{installation}; from smeg.paths.agreements.ml_kem import INSTALLED; assert INSTALLED is None"
+    script = f"{installation}; from actors.paths.ml_kem import INSTALLED; assert INSTALLED is None"
     subprocess.run([sys.executable, "-c", script], check=True)
 
 

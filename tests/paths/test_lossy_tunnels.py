@@ -11,7 +11,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
-from smeg.paths.evidence.endpoint_search import EndpointSearches
+from smeg.paths.endpoint_search import EndpointSearches
 
 OWN, PEER = b"a" * 32, b"b" * 32
 ENDPOINT = Endpoint("192.0.2.1", 51820)

@@ -16,7 +16,7 @@ from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import InterfaceState, PeerStats, WgPeer
 from smeg.paths.member_endpoints import MAX_LAST_WORKING, MemberEndpoints
 from smeg.paths.view import View
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.builders import QUICK, MadeMesh, NodeStore
 
 HOME = MadeMesh("home")

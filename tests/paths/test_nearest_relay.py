@@ -6,15 +6,15 @@ from random import Random
 
 import pytest
 
+from actors.mesh.connectivity.own_relay import RETURN_AFTER, RelayChoice
+from actors.wireguard_device.probing.peer_latencies import BURST, PROBES_PER_PEER, PeerLatencies
 from scenarios.runner.testbed import ResolvedAction
 from scenarios.script.actions import PowerOff
 from scenarios.simulated.underlay import InternetUnderlay as Underlay
 from smeg.documents.limits import Limit
-from smeg.local.connectivity.own_relay import RETURN_AFTER, RelayChoice
-from smeg.paths.evidence.peer_latencies import BURST, PROBES_PER_PEER, PeerLatencies
 from smeg.paths.nearest_relay import nearest_relay
-from smeg.replacing import replace
-from smeg.schedule import Schedule
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 from tests.measuring.relay_failover import three_regions
 from tests.paths.sample_members import clients, everybody
 from tests.paths.talking import talk

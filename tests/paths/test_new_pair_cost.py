@@ -7,12 +7,12 @@ from itertools import combinations
 
 import pytest
 
-from actors.runtimes.base import Actor
+from actors.control.reports.events.journal import update_path_history
+from actors.control.reports.paths.path_reports import MemberPaths
+from actors.control.reports.shared.mesh_view import MeshView
+from actors.runtime.base import Actor
 from scenarios.simulated.wireguard import HandshakingInterface
 from smeg import messages as m
-from smeg.answers.events.journal import update_path_history
-from smeg.answers.paths.path_reports import MemberPaths
-from smeg.answers.shared.mesh_view import MeshView
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import talk
 
@@ -61,7 +61,7 @@ def test_the_paths_that_are_not_looked_at_again_are_unchanged(monkeypatch) -> No
         assert view.history.paths == report.all()
         return changed
 
-    monkeypatch.setattr("smeg.answers.events.journal.update_path_history", checked)
+    monkeypatch.setattr("actors.control.reports.events.journal.update_path_history", checked)
     stage = started_stage({"open": 2, "home": 2, "phone": 1}, seed=0)
     pairs = list(combinations(stage.hosts, 2))
     talk(stage, pairs, 2.0)

@@ -6,9 +6,9 @@ from itertools import pairwise
 from math import inf
 from random import Random
 
+from actors.wireguard_device.probing.path_probes import FIRST_INTERVAL, LONGEST_INTERVAL, PathProbes
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.paths.evidence.path_probes import FIRST_INTERVAL, LONGEST_INTERVAL, PathProbes
 from tests.helpers.builders import secret
 
 ONE, OTHER = secret("probes one"), secret("probes other")

@@ -4,8 +4,8 @@ from ipaddress import ip_address
 
 import pytest
 
+from actors.wireguard_device.probing.path_sources import PathSources
 from smeg.documents.endpoints import Endpoint
-from smeg.paths.evidence.path_sources import PathSources
 
 FAR, NEAR = Endpoint("2001:db8:2::1", 51820), Endpoint("192.168.1.9", 51820)
 PATHS = {b"far": FAR, b"near": NEAR}

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.paths.preshared_keys import RENEW_AFTER
 from smeg import messages as m
-from smeg.paths.agreements.preshared_keys import RENEW_AFTER
 from tests.helpers.variations import long_cases
 from tests.paths.key_exchange_bench import MESH, REJECT, Couple
 

@@ -9,12 +9,7 @@ import pytest
 from smeg.documents.endpoints import Endpoint
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
-from smeg.paths.evidence.endpoint_search import (
-    LONGEST_QUEUE_WAIT,
-    PING_INTERVAL,
-    TUNNEL_SUSPECTED_AFTER,
-    EndpointSearches,
-)
+from smeg.paths.endpoint_search import LONGEST_QUEUE_WAIT, PING_INTERVAL, TUNNEL_SUSPECTED_AFTER, EndpointSearches
 
 OWN, RELAY, OTHER_RELAY, MEMBER = (bytes([letter]) * 32 for letter in b"abcd")
 ENDPOINT = Endpoint("192.0.2.1", 51820)

@@ -10,10 +10,10 @@ from random import Random
 
 import pytest
 
+from actors.wireguard_device.probing.relay_comparison import CLEAN_PAIRS, RelayComparer
 from smeg.documents.keys import NodeKey
 from smeg.model.tunnels.relay_comparison import Finding
-from smeg.paths.evidence.relay_comparison import CLEAN_PAIRS, RelayComparer
-from smeg.schedule import Schedule, act_until_settled
+from smeg.util.schedule import Schedule, act_until_settled
 
 RELAY, STANDBY = NodeKey(b"r" * 32), NodeKey(b"s" * 32)
 

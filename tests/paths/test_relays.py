@@ -12,20 +12,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.mesh.connectivity.own_relay import RELAY_TIMEOUT, RETURN_AFTER, RelayChoice
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_VIA_PEERS, Member, Route
-from smeg.interface.desired_state import desired_state
-from smeg.local.connectivity.own_relay import RELAY_TIMEOUT, RETURN_AFTER, RelayChoice
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import Rings
 from smeg.model.tunnels.interface import InterfaceState
+from smeg.paths.desired_state import desired_state
 from smeg.paths.relays import Relays, relays_of
 from smeg.paths.view import View
-from smeg.replacing import replace
-from smeg.schedule import Schedule
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 from tests.helpers.builders import QUICK, secret
-from tests.interface.fabric import Fabric
 from tests.paths.sample_members import (
     ALL_DECRYPT,
     ANY_RELAYS,
@@ -39,6 +38,7 @@ from tests.paths.sample_members import (
     keys,
     peers,
 )
+from tests.wireguard_device.fabric import Fabric
 
 BEYOND = IPv6Network("2001:db8::/32")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from actors.runtimes.address import ActorKind
+from actors.runtime.address import ActorKind
 from scenarios.simulated.gossip import ADDRESS_DESCRIPTOR
 from smeg import messages as m
 from tests.paths.random_networks import started_stage

@@ -7,7 +7,7 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.paths.evidence.endpoint_search import RETURN_GRACE
+from smeg.paths.endpoint_search import RETURN_GRACE
 from tests.paths.cores import KEYS, MESH, NODES, Cores, store_of
 
 OWN, REBOOTING = KEYS[:2]

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from actors.paths.silent_members import RESTART_INTERVAL
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.paths.agreements.silent_members import RESTART_INTERVAL
 from smeg.paths.relays import Relays
+from smeg.util.core import Message
 from tests.helpers.builders import NodeStore, grant
 from tests.paths.cores import KEYS, MESH, NODES, Cores, store_of
 

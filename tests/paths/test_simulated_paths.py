@@ -7,6 +7,8 @@ from itertools import permutations
 
 import pytest
 
+from actors.paths.message_router import MessageRouter
+from actors.paths.path_messages import Kind
 from scenarios.planned_runs import Run
 from scenarios.run import play
 from scenarios.runner.testbed import ResolvedAction
@@ -16,10 +18,8 @@ from scenarios.script.reading import read
 from scenarios.script.selectors import Everyone
 from scenarios.simulated.underlay import UDP_TEST_PORT
 from scenarios.simulated.wireguard import Tunnel
-from smeg.paths.agreements.message_router import MessageRouter
-from smeg.paths.agreements.path_messages import Kind
 from smeg.paths.relays import Relays
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.variations import long_cases
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import STEP, talk

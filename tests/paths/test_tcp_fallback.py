@@ -9,17 +9,17 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from actors.gossip.edges.wireguard_over_tcp import RESPONDER_IDLE_TIMEOUT
+from actors.wireguard_device.handshakes import HIGHER_KEY_WAIT
+from actors.wireguard_device.probing.path_mtu import SMALL_PROBE
+from actors.wireguard_device.probing.udp_tests import ANSWER_TIMEOUT
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.edges.gossip.wireguard_over_tcp import RESPONDER_IDLE_TIMEOUT
-from smeg.interface.handshakes import HIGHER_KEY_WAIT
 from smeg.model.tunnels.interface import PeerStats, Quality
 from smeg.model.tunnels.path_state import LOCALHOST, Agreement
-from smeg.paths.evidence.endpoint_search import RETURN_GRACE
-from smeg.paths.evidence.path_mtu import SMALL_PROBE
-from smeg.paths.evidence.udp_tests import ANSWER_TIMEOUT
+from smeg.paths.endpoint_search import RETURN_GRACE
 from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, store_of
 
 POLL_INTERVAL = 1.0

@@ -6,14 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scenarios.runner.testbed import ResolvedAction
-from scenarios.script.actions import PowerOff, Start
-from scenarios.script.selectors import Everyone
-from smeg.documents.endpoints import Endpoint
-from smeg.model.membership.members import Members
-from smeg.model.tunnels.interface import INITIATION_BYTES, PeerStats, WgPeer
-from smeg.model.tunnels.path_state import LOCALHOST
-from smeg.paths.evidence.udp_tests import (
+from actors.wireguard_device.probing.udp_tests import (
     ANSWER_TIMEOUT,
     FIRST_RETRY,
     KEEPALIVE_DELAYS,
@@ -23,8 +16,15 @@ from smeg.paths.evidence.udp_tests import (
     STABLE_AFTER,
     TEST_ALL_ENDPOINTS_AFTER,
 )
-from smeg.relaying.table import mac1, mac_key
-from smeg.replacing import replace
+from scenarios.runner.testbed import ResolvedAction
+from scenarios.script.actions import PowerOff, Start
+from scenarios.script.selectors import Everyone
+from smeg.documents.endpoints import Endpoint
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import INITIATION_BYTES, PeerStats, WgPeer
+from smeg.model.tunnels.path_state import LOCALHOST
+from smeg.util.replacing import replace
+from smeg.wire.wireguard import mac1, mac_key
 from tests.helpers.builders import QUICK
 from tests.paths.random_networks import started_stage
 from tests.paths.sample_members import everybody

@@ -9,7 +9,7 @@ import pytest
 from scenarios.script.model import Group, Script
 from scenarios.simulated.testbed import SimulatedTestbed
 from smeg.model.membership.record_settings import MeshSettings
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.variations import long_cases
 from tests.paths.random_networks import BY_PATH, Nobody
 from tests.paths.talking import talk

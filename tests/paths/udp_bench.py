@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from actors.wireguard_device.probing.udp_tests import UdpTests
 from smeg.documents.keys import NodeKey, Secret
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
-from smeg.paths.evidence.udp_tests import (
-    UdpTests,
-)
 from smeg.paths.view import View
 from tests.helpers.builders import WALL
 from tests.paths.sample_members import MESH, NOBODY, everybody, peers

@@ -6,10 +6,10 @@ from collections.abc import Callable
 
 import pytest
 
+from actors.mesh.connectivity.own_role import OwnRole
 from smeg.documents.certificates import Role
 from smeg.documents.records import OwnRecord
-from smeg.local.connectivity.own_role import OwnRole
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 def decrypt_on(monkeypatch: pytest.MonkeyPatch, is_chosen: Callable[[str], bool] = lambda name: True) -> None:

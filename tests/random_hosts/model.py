@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from ipaddress import ip_address, ip_network
 
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.random_hosts.combinations import Combination
 from tests.random_hosts.network import EXCEPTED_NETWORKS, FIXED
 from tests.random_hosts.probes import CLOSED, DNS, OPEN, PUBLISHED, Probe

@@ -11,7 +11,7 @@ from itertools import combinations, product
 
 import pytest
 
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.left_out import need
 from tests.helpers.nodes import make_world, wait_for, wait_for_value
 from tests.random_hosts.agents import Agents, Comparison

@@ -9,7 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from smeg.answers.queries import QUERIES, Query
+from actors.control.reports.queries import QUERIES, Query
 from smeg.commands.devices import LIST_DEVICES
 from smeg.commands.members import MEMBERS
 from smeg.edges.disk.mesh_folder import MeshFolder

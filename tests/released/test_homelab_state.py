@@ -7,8 +7,8 @@ from copy import deepcopy
 import pytest
 from click.testing import CliRunner
 
+from actors.control.reports.queries import QUERIES, Query
 from scenarios.simulated.simulation import Host
-from smeg.answers.queries import QUERIES, Query
 from smeg.cli.main import main
 from smeg.edges.disk.mesh_folder import MeshFolder
 from tests.helpers.left_out import need

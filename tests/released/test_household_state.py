@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from smeg.answers.queries import QUERIES, Query
+from actors.control.reports.queries import QUERIES, Query
 from smeg.commands.devices import LIST_DEVICES
 from smeg.commands.names import LIST_NAMES
 from tests.released import household

@@ -16,13 +16,13 @@ from typing import Any
 import pytest
 
 from scenarios.real.hosts import World
+from smeg.client.remote.machine import MachineInfo
+from smeg.client.ssh.accounts import Account
+from smeg.client.ssh.logins import log_in_to_member
 from smeg.edges.disk.accepted_names import read_accepted
-from smeg.edges.ssh.accounts import Account
-from smeg.edges.ssh.logins import log_in_to_member
 from smeg.edges.system import daemon_user, service
 from smeg.edges.system.installation import Manifest, installer_text
 from smeg.errors import LocalError
-from smeg.steps.remote.machine import MachineInfo
 from tests.helpers.left_out import need
 from tests.released.installation import ACCEPTED_NAMES, PREFIX, SSH_KEY, SSH_PORT, SSH_USER, UNITS
 from tests.released.kept import RELEASES, since

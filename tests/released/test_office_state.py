@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
+from actors.control.reports.routes.exits import exit_list
+from actors.control.reports.routes.shares import share_list
 from scenarios.real.hosts import Host, World
-from smeg.answers.routes.exits import exit_list
-from smeg.answers.routes.shares import share_list
-from smeg.host.packet_path import TABLE
+from smeg.model.host_setup.nft_text import TABLE
 from tests.released import office
 from tests.released.folders import put_state
 from tests.released.kept import RELEASES, newest_first

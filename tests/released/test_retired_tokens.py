@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from smeg.documents.removes import ExpiredTokens, InviteRevocation
-from tests.local.token_steps import days_later, invite, newcomer, run_job, store
-from tests.local.worlds import formed_mesh
+from tests.mesh.token_steps import days_later, invite, newcomer, run_job, store
+from tests.mesh.worlds import formed_mesh
 from tests.released import programs
 from tests.released.kept import NEWEST
 
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.long
 READ = """
 import json, sys
 from smeg.documents.verifier import Verifier
-from smeg.membership.ledger import Ledger
+from actors.membership.ledger import Ledger
 from smeg.documents.signed_settings import newest
 mesh, wall, documents = json.load(sys.stdin)
 ledger = Ledger(mesh, Verifier())

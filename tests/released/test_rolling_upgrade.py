@@ -32,7 +32,7 @@ MAX_LOST_BY_RELAY_CHANGES = 20
 2 s, whereas WireGuard by itself would repeat a handshake only after 5 s."""
 MAX_LOST_BY_REKEYING = 2
 """When `nas` falls silent, members test the peers with handshakes that they never complete. At its next rekeying, a
-tested peer's WireGuard then drops the packets in flight (see `smeg/paths/evidence/initiation.py`)."""
+tested peer's WireGuard then drops the packets in flight (see `smeg/paths/initiation.py`)."""
 MIN_REKEY_INTERVAL = 119
 """WireGuard rekeys after 120 s, and `wg` shows whole seconds. A handshake that comes sooner excuses no loss."""
 OUTAGE = "nas in home is offline (seen from laptop)"

@@ -17,7 +17,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup_encryption import unseal
 from smeg.errors import LocalError
-from smeg.gossip_versions import VERSION
+from smeg.wire.versions import VERSION
 from tests.released.comparing import holds
 from tests.released.kept import RELEASES, newest_first
 from tests.released.network import NAMES, PASSPHRASE

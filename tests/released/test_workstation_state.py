@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
+from actors.control.reports.queries import QUERIES, Query
 from scenarios.real.hosts import World
-from smeg.answers.queries import QUERIES, Query
 from smeg.api.sign_ins import SignIns
 from smeg.api.token_file import read_or_create_token
 from smeg.cli.membership import token_cache
+from smeg.client.codes.short_codes import parse_code
 from smeg.commands.names import LIST_NAMES
 from smeg.documents.tokens import read_token
-from smeg.local.codes.short_codes import parse_code
 from tests.daemons.fresh import fresh
 from tests.helpers.left_out import need
 from tests.released import office, workstation

@@ -21,11 +21,11 @@ from typing import Any
 
 import click
 
+from actors.control.reports.metrics.families import FAMILIES
 from scenarios.hosts import World
 from scenarios.script.files import library
 from scenarios.script.writing import write
 from scenarios.searching.random_scripts import draw
-from smeg.answers.metrics.families import FAMILIES
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from smeg.config.configuration import defaults, parse

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from smeg.client.remote.machine import MachineInfo
 from smeg.edges.system.installation import FROM_SOURCE, MANIFEST, SOURCES, Manifest
-from smeg.replacing import replace
-from smeg.steps.remote.machine import MachineInfo
+from smeg.util.replacing import replace
 
 NEW = Manifest("1.10.0", 20260202000000, "new", "hash", "x86_64", True, "3")
 OLD = replace(NEW, version="1.9.0", source="old")

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.cli.over_ssh.common import report_failure
-from smeg.steps.remote.daemon_reports import (
+from smeg.client.remote.daemon_reports import (
     MAX_CHARACTERS,
     MAX_FINDINGS,
     DaemonReport,

@@ -11,17 +11,17 @@ from types import SimpleNamespace
 
 import pytest
 
+from smeg.client.remote.adding import AddJob, address_behind_nat
+from smeg.client.remote.builds import Builds
+from smeg.client.remote.machine import MachineInfo
+from smeg.client.remote.members import address_of, find_members
+from smeg.client.remote.upgrading import plan, skip_reason
+from smeg.client.ssh.accounts import ssh_accounts
+from smeg.client.ssh.logins import log_in_to_member
 from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import parse_endpoint
-from smeg.edges.ssh.accounts import ssh_accounts
-from smeg.edges.ssh.logins import log_in_to_member
 from smeg.errors import LocalError
-from smeg.replacing import replace
-from smeg.steps.remote.adding import AddJob, address_behind_nat
-from smeg.steps.remote.builds import Builds
-from smeg.steps.remote.machine import MachineInfo
-from smeg.steps.remote.members import address_of, find_members
-from smeg.steps.remote.upgrading import plan, skip_reason
+from smeg.util.replacing import replace
 from tests.remote.samples import NEW, OLD, info, install_here, package
 
 

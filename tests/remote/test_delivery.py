@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from smeg.edges.ssh.accounts import ssh_accounts
-from smeg.edges.ssh.connection import MAX_REASON_CHARACTERS, Connection
+from smeg.client.remote import delivery
+from smeg.client.remote.builds import Builds
+from smeg.client.remote.machine import RemoteMachine
+from smeg.client.remote.new_machine import NewMachine
+from smeg.client.ssh.accounts import ssh_accounts
+from smeg.client.ssh.connection import MAX_REASON_CHARACTERS, Connection
 from smeg.errors import LocalError
-from smeg.replacing import replace
-from smeg.steps.remote import delivery
-from smeg.steps.remote.builds import Builds
-from smeg.steps.remote.machine import RemoteMachine
-from smeg.steps.remote.new_machine import NewMachine
+from smeg.util.replacing import replace
 from tests.remote.samples import OLD, info, install_here
 
 _SSH = '#!/bin/sh\nfor command; do :; done\necho "Welcome ..."\nexec sh -c "$command"\n'

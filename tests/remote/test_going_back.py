@@ -8,14 +8,14 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from smeg.client import polling
+from smeg.client.remote import upgrading
+from smeg.client.remote.builds import Builds
+from smeg.client.remote.machine import RemoteStatus, SourceBuildCheck
 from smeg.commands.node import STATUS
 from smeg.documents.addresses import overlay_address
 from smeg.errors import LocalError, Problem
-from smeg.replacing import replace
-from smeg.steps import polling
-from smeg.steps.remote import upgrading
-from smeg.steps.remote.builds import Builds
-from smeg.steps.remote.machine import RemoteStatus, SourceBuildCheck
+from smeg.util.replacing import replace
 from tests.remote.samples import NEW, OLD, info, install_here
 
 MESH, NODE, KEY = "a" * 32, "b" * 52, bytes(range(32))

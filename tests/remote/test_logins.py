@@ -10,12 +10,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from smeg.edges.ssh import logins
-from smeg.edges.ssh.connection import Connection, first_accepted
-from smeg.edges.ssh.logins import log_in_to_member, read_login, save_login
-from smeg.edges.ssh.settings import MeshNames, Setting, as_options, key_file
+from smeg.client.ssh import logins
+from smeg.client.ssh.connection import Connection, first_accepted
+from smeg.client.ssh.logins import log_in_to_member, read_login, save_login
+from smeg.client.ssh.settings import MeshNames, Setting, as_options, key_file
 from smeg.errors import LocalError
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.helpers.ssh import SshUser, new_key, sshd
 
 pytestmark = pytest.mark.slow

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from smeg.edges.ssh.destinations import Destination, with_default_port
-from smeg.edges.ssh.settings import MeshNames, login_settings, member_settings
+from smeg.client.remote.member_logins import unambiguous_names
+from smeg.client.ssh.destinations import Destination, with_default_port
+from smeg.client.ssh.settings import MeshNames, login_settings, member_settings
 from smeg.errors import LocalError
-from smeg.steps.remote.member_logins import unambiguous_names
 from tests.helpers.ssh import SshUser
 
 NODE, OTHER = "a" * 52, "b" * 52

@@ -12,10 +12,10 @@ from click.testing import CliRunner, Result
 
 from smeg.cli.main import main
 from smeg.cli.over_ssh import common
+from smeg.client.remote import upgrading
+from smeg.client.remote.member_logins import MemberLogins
 from smeg.commands.catalogue import find
 from smeg.errors import LocalError
-from smeg.steps.remote import upgrading
-from smeg.steps.remote.member_logins import MemberLogins
 from tests.cli.complete_answers import completed
 from tests.remote.samples import install_here
 

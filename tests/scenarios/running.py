@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
+from actors.heartbeat.core import Heartbeat
 from scenarios.run import main
 from scenarios.runner.results import RunResult, Verdict
 from scenarios.runner.scenario_runner import ScenarioRunner
 from scenarios.runner.testbed import Limitation
 from scenarios.script.reading import parse
 from scenarios.simulated.testbed import SimulatedTestbed
-from smeg.liveness.core import Heartbeat
 
 HOSTS = "hosts: {peers: {count: rest}, clients: {count: 2, role: client, nat: yes}}\n"
 

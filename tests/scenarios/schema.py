@@ -29,7 +29,7 @@ from scenarios.script.values import (
     Share,
     Sides,
 )
-from smeg import notation
+from smeg.util import notation
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 DURATIONS = {"$ref": "#/$defs/duration"}

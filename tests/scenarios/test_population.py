@@ -7,13 +7,13 @@ from collections import Counter
 
 import pytest
 
-from actors.runtimes.virtual import WALL_START
+from actors.runtime.virtual import WALL_START
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import World
+from smeg.crdt.document_store import DocumentStore
 from smeg.documents.certificates import Role
 from smeg.documents.verifier import Verifier
-from smeg.membership.document_store import DocumentStore
-from smeg.wire import PayloadKind
+from smeg.wire.payloads import PayloadKind
 from tests.helpers.established_mesh import EstablishedMesh
 
 

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.virtual import VirtualRuntime
-from actors.runtimes.wiring import ActorRegistry
+from actors.gossip.edges.base_transport import Inbound
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.virtual import VirtualRuntime
+from actors.runtime.wiring import ActorRegistry
 from scenarios.real.limits import KernelFeatures, limits
 from scenarios.script.reading import parse
 from scenarios.simulated import costs
 from scenarios.simulated.processor import LONGEST_WAIT, Processor
 from scenarios.simulated.transport import MESSAGES_IN_CONNECTION, UnreadMessages
-from smeg.edges.gossip.base_transport import Inbound
 from smeg.errors import LocalError
 from smeg.messages import Tick
 from tests.scenarios.running import run_on_stage

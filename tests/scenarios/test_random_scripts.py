@@ -19,7 +19,7 @@ from scenarios.script.values import offset, seconds
 from scenarios.script.writing import duration, write
 from scenarios.searching.random_scripts import RECOVERY_EVENT, draw
 from scenarios.simulated.testbed import limits
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.scenarios.scripts import drawn_scripts
 
 ROOT = Path(__file__).parents[2]

@@ -6,6 +6,7 @@ from collections import Counter
 
 import pytest
 
+from actors.wireguard_device.probing.relay_comparison import FIRST_NUMBER
 from scenarios.runner.run_record import Run
 from scenarios.runner.scenario_runner import ScenarioRunner
 from scenarios.script.files import library
@@ -13,14 +14,13 @@ from scenarios.script.reading import parse, read
 from scenarios.searching.attempt import attempt
 from scenarios.simulated.testbed import SimulatedTestbed
 from scenarios.simulated.underlay import InternetUnderlay
-from smeg.paths.evidence.relay_comparison import FIRST_NUMBER
 from tests.scenarios.running import failed, run_script
 
 pytestmark = pytest.mark.slow
 
 LAPTOPS = "hosts: {peers: {count: rest}, laptops: {count: 2, role: client, nat: yes, ports: random%s}}\n"
-NO_COMPARISON = "smeg.interface.relay_watch.RelayWatch.act", lambda *_: []
-BAN_OF_AN_HOUR = "smeg.local.connectivity.relay_bans.FIRST_BAN", 3600.0
+NO_COMPARISON = "actors.wireguard_device.relay_watch.RelayWatch.act", lambda *_: []
+BAN_OF_AN_HOUR = "actors.mesh.connectivity.relay_bans.FIRST_BAN", 3600.0
 
 
 @pytest.mark.long

@@ -19,7 +19,7 @@ from scenarios.reports.markup import png_data_url
 from scenarios.reports.run import RunData
 from scenarios.run import play
 from scenarios.script.reading import parse
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 pytestmark = pytest.mark.slow
 

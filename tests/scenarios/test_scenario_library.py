@@ -11,21 +11,22 @@ from ipaddress import IPv6Network
 
 import pytest
 
+from actors.heartbeat import failure_detector
+from actors.heartbeat.core import Heartbeat
+from actors.heartbeat.local_health import LocalHealth
+from actors.heartbeat.roll_call import _HEAD, RollCall, _unpack_ranks
+from actors.paths.detours import Detours
+from actors.routing_table.path_vector import PathVector
 from scenarios.runner.run_record import Run
 from scenarios.script.actions import VERBS
 from scenarios.script.files import library
 from scenarios.script.reading import read
 from scenarios.searching.attempt import Outcome, attempt
 from scenarios.searching.shrinking import Shrinker, ShrinkResult
-from smeg.liveness import failure_detector
-from smeg.liveness.core import Heartbeat
-from smeg.liveness.local_health import LocalHealth
-from smeg.liveness.roll_call import _HEAD, RollCall, _unpack_ranks
 from smeg.model.routes.advertised_routes import MAX_HOPS
-from smeg.paths.agreements.detours import Detours
+from smeg.model.routes.candidate_routes import CandidateRoute
+from smeg.model.routes.probing import HealthCheck
 from smeg.paths.view import View
-from smeg.routing.path_vector import CandidateRoute, PathVector
-from smeg.routing.probing import HealthCheck
 
 NAMES = [path.stem for path in library()]
 SMALL = 14
@@ -58,10 +59,10 @@ def test_there_are_twenty_and_they_use_nearly_all_verbs() -> None:
 @pytest.mark.parametrize(
     ("broken", "result", "name", "nodes"),
     [
-        ("smeg.relaying.table.RelayTable.route", None, "peers-lose-each-other", 5),
-        ("smeg.paths.evidence.endpoint_search.EndpointSearches.note_ping_reply", None, "cut-after-a-short-fault", 4),
-        ("actors.gossip.link_monitor.LinkMonitor.redial", None, "killed-after-its-return", 3),
-        ("actors.gossip.peer_search.PeerSearch.act", [], "server-starts-last", 5),
+        ("actors.relay.table.RelayTable.route", None, "peers-lose-each-other", 5),
+        ("smeg.paths.endpoint_search.EndpointSearches.note_ping_reply", None, "cut-after-a-short-fault", 4),
+        ("actors.gossip.edges.link_monitor.LinkMonitor.redial", None, "killed-after-its-return", 3),
+        ("actors.gossip.edges.peer_search.PeerSearch.act", [], "server-starts-last", 5),
     ],
 )
 def test_a_scenario_fails_without_the_daemons_own_code(monkeypatch, broken, result, name, nodes) -> None:
@@ -117,7 +118,7 @@ def test_one_observer_that_is_believed_though_it_hears_nobody_is_found(monkeypat
 @pytest.mark.long
 def test_a_peer_that_moves_and_does_not_say_where_it_is_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """With this bug, the daemon ignores the kernel's report of a new address."""
-    monkeypatch.setattr("actors.gossip.own_addresses.OwnAddresses.take_changes", lambda self: [])
+    monkeypatch.setattr("actors.gossip.edges.own_addresses.OwnAddresses.take_changes", lambda self: [])
     small = shrunk("roaming-peer", SMALL, "reachable").run
     assert small.nodes < 10
     assert len(small.script.timeline) < 3

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from random import Random
 
+from actors.paths.key_agreement import Parties, accept, complete, offer
 from scenarios.simulated.fakes import SimulatedMlKem
 from smeg.documents.keys import NodeKey, Secret
-from smeg.paths.agreements.key_agreement import Parties, accept, complete, offer
 
 ENDS = Parties("home", (NodeKey(b"1" * 32), b"a" * 32), (NodeKey(b"2" * 32), b"b" * 32))
 

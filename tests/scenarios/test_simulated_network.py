@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 import pytest
 
-from actors.runtimes.virtual import VirtualRuntime
+from actors.runtime.virtual import VirtualRuntime
 from scenarios.simulated.network import (
     HANDSHAKE_TRIPS,
     MAX_REORDER_FACTOR,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from actors.runtimes.virtual import VirtualRuntime
+from actors.runtime.virtual import VirtualRuntime
 from scenarios.simulated.internet import Internet, Site
 from scenarios.simulated.packets import Packets
 from scenarios.simulated.tunnels import REKEY_TIMEOUT

@@ -9,6 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from actors.heartbeat import failure_detector
+from actors.heartbeat.core import Heartbeat
+from actors.heartbeat.local_health import LocalHealth
 from scenarios.real.processes import children
 from scenarios.runner.exit_status import FAILED, INVALID, PASSED
 from scenarios.runner.run_record import Run
@@ -16,9 +19,6 @@ from scenarios.script.reading import parse
 from scenarios.searching.attempt import Outcome, attempt
 from scenarios.searching.soaking import MAX_KEPT, SoakState, load, save
 from smeg.errors import LocalError
-from smeg.liveness import failure_detector
-from smeg.liveness.core import Heartbeat
-from smeg.liveness.local_health import LocalHealth
 from tests.edges.interfaces import until
 from tests.scenarios.running import break_heartbeat_actor, scenario
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from actors.runtimes.virtual import VirtualRuntime
+from actors.runtime.virtual import VirtualRuntime
 from scenarios.runner.traffic import Traffic
 from tests.scenarios.running import failed, run_on_stage, run_script, verdict
 

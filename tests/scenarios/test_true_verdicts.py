@@ -10,7 +10,7 @@ from scenarios.runner.scenario_runner import ScenarioRunner
 from scenarios.runner.testbed import DaemonView
 from scenarios.script.reading import parse
 from scenarios.simulated.testbed import SimulatedTestbed
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.scenarios.running import HOSTS, failed, run_script, verdict
 
 pytestmark = pytest.mark.slow

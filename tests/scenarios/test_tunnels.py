@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from actors.wireguard_device import WireGuardDeviceActor
+from actors.wireguard_device.actor import WireGuardDeviceActor
 from scenarios.runner.results import RunResult
 from scenarios.runner.run_record import Run
 from scenarios.script.reading import parse
@@ -74,7 +74,7 @@ def test_a_peer_that_moves_is_found_once_its_record_says_where() -> None:
 
 def silent(monkeypatch: pytest.MonkeyPatch) -> None:
     """Hosts that move do not publish their new addresses."""
-    monkeypatch.setattr("actors.gossip.own_addresses.OwnAddresses.take_changes", lambda self: [])
+    monkeypatch.setattr("actors.gossip.edges.own_addresses.OwnAddresses.take_changes", lambda self: [])
 
 
 def test_a_peer_that_moves_and_does_not_say_so_is_not_found(monkeypatch: pytest.MonkeyPatch) -> None:

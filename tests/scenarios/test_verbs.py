@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from actors.runtimes.virtual import WALL_START, VirtualRuntime
+from actors.runtime.virtual import WALL_START, VirtualRuntime
 from scenarios.runner.mesh_commands import Invitations
 from scenarios.runner.results import RunResult
 from scenarios.runner.traffic import Traffic

@@ -16,7 +16,7 @@ from joserfc import jwt
 from joserfc.jwk import RSAKey
 from werkzeug.serving import make_server
 
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 with warnings.catch_warnings(record=True):  # It imports a deprecated module of Authlib.
     warnings.simplefilter("ignore")

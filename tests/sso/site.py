@@ -14,7 +14,7 @@ import requests
 import trustme
 from click.testing import CliRunner
 
-from smeg.edges.serving.sign_on_client import SignOnClient
+from smeg.client.sign_on_client import SignOnClient
 from smeg.sso.checks import Checks
 from smeg.sso.main import main
 from smeg.sso.service import http_server, open_accounts

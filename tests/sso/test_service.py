@@ -6,7 +6,7 @@ import time
 import pytest
 from joserfc.jwk import RSAKey
 
-from smeg.edges.serving.sign_on_client import SignOnClient
+from smeg.client.sign_on_client import SignOnClient
 from smeg.errors import LocalError
 from smeg.model.settings.owners import NEEDS_SIGN_IN, ordinary_tags
 from smeg.sso.guard import BURST

@@ -3,10 +3,10 @@
 import pytest
 
 from smeg.errors import Problem
-from smeg.replacing import replace
 from smeg.sso.people import Person
 from smeg.sso.provider import GRANT_REFUSED, REFRESH_CRASHED, REFRESH_REJECTED
 from smeg.sso.verdicts import Answer, Judge
+from smeg.util.replacing import replace
 
 CODES = {"g": GRANT_REFUSED, "4": REFRESH_REJECTED, "5": REFRESH_CRASHED, "-": "provider-failed"}
 

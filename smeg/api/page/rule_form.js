@@ -1,4 +1,4 @@
-// The form beside the YAML, which adds a rule from pickers. smeg-api writes the YAML (smeg/rules/editing.py).
+// The form beside the YAML, which adds a rule from pickers. smeg-api writes the YAML (smeg/acl/editing.py).
 
 import { choice, field, form, setOptions } from "./dialog.js";
 import { readable } from "./names.js";

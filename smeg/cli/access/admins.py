@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import click
 
-from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.membership.removal_warnings import report_cancelled_tokens, warn_of_lost_devices
 from smeg.cli.output import Cell, local_time, name_and_id, short_id, show_rows
 from smeg.cli.parameters import NODE, Duration, mesh_argument
 from smeg.cli.program import report, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.removal_impact import removal_warnings
 from smeg.commands.admins import ADMIN_ADD, ADMIN_LIST, ADMIN_REMOVE, AdminList, AdminRow, KeptOut
+from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.meshes import DEVICES_LOST
-from smeg.steps.removal_impact import removal_warnings
 
 
 @click.group()

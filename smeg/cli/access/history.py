@@ -22,12 +22,12 @@ from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.admins import HISTORY, History, HistoryRow
 from smeg.commands.values import SHORT_ID_LENGTH
+from smeg.crdt.document_store import DocumentStore
+from smeg.crdt.history import history_as_json
 from smeg.documents.keys import from_base64
 from smeg.documents.verifier import Verifier
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError
-from smeg.membership.document_store import DocumentStore
-from smeg.membership.history import history_as_json
 
 FILE_TYPE = "history"
 """The value of the field `smegmesh` in an exported file."""

@@ -9,10 +9,10 @@ from smeg.cli.output import local_time, show_table
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.owners import access_of
+from smeg.client.people import ExtendedOwner, People, PersonRow, extend_access, list_people
 from smeg.commands.owners import OwnedMachine
 from smeg.commands.values import NEVER
-from smeg.steps.owners import access_of
-from smeg.steps.people import ExtendedOwner, People, PersonRow, extend_access, list_people
 
 
 @click.command()

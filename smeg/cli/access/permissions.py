@@ -12,11 +12,11 @@ from smeg.cli.output import local_time, name_and_id
 from smeg.cli.parameters import NODE, mesh_argument
 from smeg.cli.program import report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.removal_impact import removal_warnings
 from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
 from smeg.commands.members import RoleName
 from smeg.model.devices.device_list import NEVER
 from smeg.model.settings.owners import ordinary_tags, owner_of
-from smeg.steps.removal_impact import removal_warnings
 
 
 @click.command()

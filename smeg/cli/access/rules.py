@@ -32,6 +32,11 @@ from smeg.cli.output import print_labelled, sanitise, show_rows
 from smeg.cli.parameters import Duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.granting import not_an_admin
+from smeg.client.inviting import may_be_admin
+from smeg.client.redaction import problem_fields
+from smeg.client.rules_undo import restoring_request
+from smeg.client.rules_wait import await_rules_loaded
 from smeg.commands.rules import (
     MAX_TRIAL_SECONDS,
     PREVIOUS_RULES,
@@ -48,12 +53,7 @@ from smeg.commands.rules import (
 )
 from smeg.edges.system.user_files import read_config_text
 from smeg.errors import LocalError
-from smeg.steps.granting import not_an_admin
-from smeg.steps.inviting import may_be_admin
-from smeg.steps.redaction import problem_fields
-from smeg.steps.rules_undo import restoring_request
-from smeg.steps.rules_wait import await_rules_loaded
-from smeg.text_decoding import UNDECODED
+from smeg.util.text_decoding import UNDECODED
 
 _EXAMPLE = """\
 # Access rules (ACL). Whatever no rule allows is denied; replies always pass.

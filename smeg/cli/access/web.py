@@ -11,22 +11,22 @@ from urllib.parse import quote, urlsplit
 
 import click
 
-from smeg.answers.shared.wording import first_few
 from smeg.cli.daemon.service_start import serve_api
 from smeg.cli.output import local_time, show_table
 from smeg.cli.parameters import FILE, MESH, only_mesh
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
+from smeg.client.api_client import ApiClient
+from smeg.client.overlay import require_kernel
 from smeg.commands.meshes import CONVERGE
 from smeg.commands.web import API_PORT, EndedSignIns, RemovedSignIns, SignInRow, WebLink, WebState
-from smeg.default_paths import default_folders
 from smeg.edges.disk.volumes import state_folder
-from smeg.edges.serving.api_client import ApiClient
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.service import API_TOKEN_FILE, api_service
 from smeg.errors import LocalError
-from smeg.steps.overlay import require_kernel
+from smeg.util.default_paths import default_folders
+from smeg.util.wording import first_few
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 _TIMEOUT_SECONDS = 30.0

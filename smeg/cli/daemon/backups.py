@@ -18,6 +18,7 @@ import click
 from smeg.cli.parameters import FILE, config_option
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.configuring import load_config
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import restore_archive
@@ -33,8 +34,7 @@ from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.edges.system.userspace_mode import has_own_daemon
 from smeg.errors import LocalError
 from smeg.model.routes.exit_choice import ExitExceptions
-from smeg.steps.configuring import load_config
-from smeg.text_decoding import decode
+from smeg.util.text_decoding import decode
 
 _MAX_PASSPHRASE_BYTES = 4096
 _MAX_PASSPHRASE_PROMPTS = 3

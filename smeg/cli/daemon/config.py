@@ -13,15 +13,15 @@ from smeg.cli.output import show_rows
 from smeg.cli.parameters import FileOrText, output_option
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client import configuring
 from smeg.commands.node import RELOAD, Reloaded
 from smeg.config.writing import commented_template
-from smeg.edges.as_root.obstacles import refuse_exposed_files
-from smeg.edges.serving.known_meshes import known_meshes
+from smeg.edges.known_meshes import known_meshes
+from smeg.edges.privilege_obstacles import refuse_exposed_files
 from smeg.edges.system.config_source import check_trusted
 from smeg.edges.system.daemon_user import belongs_to_daemon, trusted_config_files
 from smeg.edges.system.user_files import PUBLIC, new_file, read_config_text
 from smeg.errors import LocalError
-from smeg.steps import configuring
 
 
 @click.group()

@@ -9,19 +9,19 @@ from contextlib import ExitStack, contextmanager, suppress
 from errno import EROFS
 from pathlib import Path
 
+from smeg.client.configuring import default_config
+from smeg.client.polling import poll_for
 from smeg.commands.values import MeshName
 from smeg.config.configuration import Config, parse
 from smeg.config.editing import with_keys, with_mesh_key
 from smeg.edges.disk.files import ensure_private_folder
-from smeg.edges.dns.resolved import is_system_resolver
+from smeg.edges.dns.host_resolver import is_system_resolver
 from smeg.edges.system.daemon_user import belongs_to_daemon, trusted_config_files
 from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.system.user_files import read_config_text
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 from smeg.model.per_mesh_config import entry_for_mesh
-from smeg.steps.configuring import default_config
-from smeg.steps.polling import poll_for
 
 LOCK_TIMEOUT = 10.0
 """Seconds to wait for another process that is changing the file."""

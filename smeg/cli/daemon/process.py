@@ -9,14 +9,15 @@ from pathlib import Path
 from smeg.cli.daemon.config import check_startable
 from smeg.cli.program import report
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
+from smeg.client.configuring import config_or_defaults
+from smeg.client.polling import poll_for
 from smeg.commands.declaration import Ask
 from smeg.commands.node import STATUS
 from smeg.commands.values import Changed
-from smeg.default_paths import control_socket, default_folders
+from smeg.edges.control import default_socket
+from smeg.edges.control_socket.control_group import API_GROUP, VIEWERS, lacks_default_group
 from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.netstack.building import build_if_missing
-from smeg.edges.serving.control_client import default_socket
-from smeg.edges.serving.control_group import API_GROUP, VIEWERS, lacks_default_group
 from smeg.edges.system.accounts import make_group
 from smeg.edges.system.service import Background, Service
 from smeg.edges.system.service import service as service_manager
@@ -24,8 +25,7 @@ from smeg.edges.system.systemctl import REPORT_AFTER
 from smeg.edges.system.userspace_mode import has_own_daemon
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError, suppress_codes
-from smeg.steps.configuring import config_or_defaults
-from smeg.steps.polling import poll_for
+from smeg.util.default_paths import control_socket, default_folders
 
 NO_AUTOSTART_HINT = "smeg-node will not start at boot on this machine: run this command again after every boot"
 _IDLE_TIMEOUT_SECONDS = 30.0

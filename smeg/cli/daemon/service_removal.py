@@ -8,8 +8,8 @@ from smeg.cli.daemon.process import node_service, require_root
 from smeg.cli.network.kill_switch import remove_kill_switch_as_owner
 from smeg.cli.program import show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.configuring import config_or_defaults
 from smeg.edges.system.service import api_service, sso_service
-from smeg.steps.configuring import config_or_defaults
 
 
 @click.command()

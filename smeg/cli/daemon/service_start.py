@@ -20,7 +20,7 @@ from smeg.cli.daemon.process import (
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.web import API_PORT
-from smeg.edges.serving.control_group import API_GROUP, VIEWERS
+from smeg.edges.control_socket.control_group import API_GROUP, VIEWERS
 from smeg.edges.system.accounts import add_to_group, is_listed
 from smeg.edges.system.down_marker import is_down
 from smeg.edges.system.service import API_TOKEN_FILE, api_service, make_api_user, sso_service

@@ -10,8 +10,8 @@ from smeg.cli.daemon.process import node_service
 from smeg.cli.parameters import FILE, config_option
 from smeg.cli.program import show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.bug_report import LAST_LINES, bug_report
 from smeg.edges.system.user_files import PRIVATE, new_file
-from smeg.steps.bug_report import LAST_LINES, bug_report
 
 
 @click.command()

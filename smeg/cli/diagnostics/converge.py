@@ -8,10 +8,10 @@ from smeg.cli.output import names_of
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
+from smeg.client.polling import poll_for
 from smeg.commands.meshes import CONVERGE, Convergence
 from smeg.errors import LocalError
-from smeg.steps.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
-from smeg.steps.polling import poll_for
 
 _DEFAULT_WAIT_SECONDS = 60.0
 

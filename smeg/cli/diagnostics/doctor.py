@@ -12,7 +12,7 @@ from smeg.cli.parameters import config_option
 from smeg.cli.program import UNHEALTHY, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo_in_text
-from smeg.steps.doctor import Checkup, run_checks
+from smeg.client.doctor.run import Checkup, run_checks
 
 _COLOURS = {"good": "green", "warning": "yellow", "wrong": "red", "unknown": "blue"}
 

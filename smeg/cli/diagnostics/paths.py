@@ -13,11 +13,8 @@ from smeg.cli.output import ago, cell_text, print_labelled, print_message, sanit
 from smeg.cli.parameters import NODE_OR_DEVICE, MeshArgument
 from smeg.cli.program import FAILED, report, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.commands.routes import WHY, Trace
-from smeg.commands.rules import ALLOWED, Allowed, Connection
-from smeg.edges.system.argument_types import BoundedInt
-from smeg.steps.overlay import Overlay
-from smeg.steps.pings import (
+from smeg.client.overlay import Overlay
+from smeg.client.pings import (
     denial_of_ping,
     parse_ping_summary,
     ping_command,
@@ -25,7 +22,10 @@ from smeg.steps.pings import (
     ping_without_kernel,
     without_repeats,
 )
-from smeg.steps.port_probe import PortProbeResult, probe_port
+from smeg.client.port_probe import PortProbeResult, probe_port
+from smeg.commands.routes import WHY, Trace
+from smeg.commands.rules import ALLOWED, Allowed, Connection
+from smeg.edges.system.argument_types import BoundedInt
 
 
 @click.command()

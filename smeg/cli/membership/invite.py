@@ -15,7 +15,6 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.expiry_parameters import lasts_option, warn_of_default_role
 from smeg.cli.network_parameters import owner_option, prefix, tag
 from smeg.cli.output import Cell, local_time, show_rows
@@ -25,26 +24,16 @@ from smeg.cli.qr import print_qr_code
 from smeg.cli.reach import accept_bridges_option, reach_in_force, reach_option
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
-from smeg.commands.invitations import (
-    CANCEL_TOKEN,
-    TOKEN_HOURS,
-    AdmissionArguments,
-    InviteRequest,
-    NewToken,
-    Tokens,
-)
+from smeg.client.guests import as_guest
+from smeg.client.inviting import CODE_SECONDS, create_token, fetch_tokens
+from smeg.client.join_codes import new_join_code
+from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
+from smeg.commands.invitations import CANCEL_TOKEN, TOKEN_HOURS, AdmissionArguments, InviteRequest, NewToken, Tokens
 from smeg.commands.members import RoleName
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.model.settings.owners import ordinary_tags
-from smeg.notation import duration_text
-from smeg.steps.guests import as_guest
-from smeg.steps.inviting import (
-    CODE_SECONDS,
-    create_token,
-    fetch_tokens,
-)
-from smeg.steps.join_codes import new_join_code
+from smeg.util.notation import duration_text
 
 
 @click.command()

@@ -25,7 +25,10 @@ from smeg.cli.output import local_time
 from smeg.cli.parameters import FileOrText
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.clock_check import TOLERATED_SKEW_SECONDS, clock_correction_hint, skew_text
+from smeg.client.codes.short_codes import Code, is_code, parse_code
+from smeg.client.granting import hint_with_admins, name_for_command
+from smeg.client.joining import MAX_TOKEN
+from smeg.client.rules_wait import await_missing_nftables
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import JOIN_MESH, OtherExpiry, OtherTags
 from smeg.commands.values import SHORT_ID_LENGTH
@@ -33,11 +36,8 @@ from smeg.config.foreign_files import detect_foreign_file
 from smeg.documents.pasted_tokens import extract_token, token_length
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
-from smeg.local.codes.short_codes import Code, is_code, parse_code
-from smeg.steps.granting import hint_with_admins, name_for_command
-from smeg.steps.joining import MAX_TOKEN
-from smeg.steps.rules_wait import await_missing_nftables
-from smeg.text_decoding import decode
+from smeg.problems.clock_check import TOLERATED_SKEW_SECONDS, clock_correction_hint, skew_text
+from smeg.util.text_decoding import decode
 
 MAX_INPUT_BYTES = 4 * MAX_TOKEN
 """Leaves room for a token in UTF-16 with other text around it."""

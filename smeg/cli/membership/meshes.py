@@ -11,8 +11,8 @@ from smeg.cli.output import Cell, Row, labelled_fields, short_id, show_fields, s
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.ipv4 import own_ipv4
 from smeg.commands.meshes import ACCEPT_LOSS, LEAVE_MESH, LIST_MESHES, AcceptedLoss, JoinedMesh, LeftMesh, MeshList
-from smeg.steps.ipv4 import own_ipv4
 
 
 @click.command("list-meshes")

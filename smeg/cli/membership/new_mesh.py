@@ -10,8 +10,8 @@ from smeg.cli.membership.meshes import show_membership, show_new_membership
 from smeg.cli.network_parameters import mesh_ipv4_network
 from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
-from smeg.steps.ipv4 import NO_IPV4
-from smeg.steps.new_mesh import create_mesh
+from smeg.client.ipv4 import NO_IPV4
+from smeg.client.new_mesh import create_mesh
 
 
 def _network_or_none(text: str) -> str:

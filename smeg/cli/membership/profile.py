@@ -12,9 +12,9 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.details import SHOW
 from smeg.commands.node import RENAME, Renamed
 from smeg.commands.profile import DELETE_SERVICE, PUT_ALIAS, PUT_DESCRIPTION, SET_SERVICE, OwnService, ServiceProtocol
-from smeg.dns_labels import label_or_text
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.errors import SmegError
+from smeg.util.dns_labels import label_or_text
 
 _PROTOCOL = one_of(["tcp", "udp"])
 

@@ -9,10 +9,10 @@ import click
 
 from smeg.cli.program import report, report_with_hint
 from smeg.cli.settings import CliSettings
+from smeg.client.polling import interruptible_sleep
+from smeg.client.removal_impact import removal_warnings
 from smeg.commands.meshes import DEVICES_LOST
 from smeg.commands.values import ProblemRow
-from smeg.steps.polling import interruptible_sleep
-from smeg.steps.removal_impact import removal_warnings
 
 CANCEL_WINDOW_SECONDS = 5.0
 

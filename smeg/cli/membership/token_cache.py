@@ -17,14 +17,14 @@ import click
 import orjson
 
 from smeg.cli.program import report
+from smeg.client.codes.short_codes import Code, LongCode
+from smeg.client.inviting import CODE_TOKEN_SECONDS
+from smeg.client.joining import join_arguments
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import JoinMeshRequest
-from smeg.default_paths import default_folders
 from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, ensure_private_folder, write_file
 from smeg.errors import LocalError
-from smeg.local.codes.short_codes import Code, LongCode
-from smeg.steps.inviting import CODE_TOKEN_SECONDS
-from smeg.steps.joining import join_arguments
+from smeg.util.default_paths import default_folders
 
 _TRANSIENT_ERRORS = ("no-answer", "timeout", "mesh-not-ready", "busy", "daemon-stopping", "daemon-not-running")
 """The errors after which the same token may still work, for an hour (`CODE_TOKEN_SECONDS`). Each has a hint."""

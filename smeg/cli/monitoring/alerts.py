@@ -12,11 +12,11 @@ from typing import Any
 
 import click
 
-from smeg.argument_limits import LONGEST_ALERT_DELAY, SHORTEST_ALERT_DELAY
 from smeg.cli.output import duration_text, show_fields
 from smeg.cli.parameters import MESH, NODE, Duration, mesh_argument, one_of
 from smeg.cli.program import UNHEALTHY, report, report_error, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.redaction import problem_fields
 from smeg.commands.alerts import (
     NOTIFY_ADD,
     NOTIFY_LIST,
@@ -29,9 +29,9 @@ from smeg.commands.alerts import (
     WebhookList,
     WebhookRow,
 )
+from smeg.commands.argument_limits import LONGEST_ALERT_DELAY, SHORTEST_ALERT_DELAY
 from smeg.errors import LocalError, SmegError
-from smeg.steps.redaction import problem_fields
-from smeg.text_decoding import decode
+from smeg.util.text_decoding import decode
 
 _MAX_INPUT_BYTES = 64 * 1024
 _MAX_NAMED = 20

@@ -185,7 +185,7 @@ def path_fields(row: PathFields) -> dict[str, str]:
 
 def _reason_text(reason: str) -> str:
     """Reword the daemon's reason: among the details of another member, "this node" would seem to mean that member.
-    The released response has only this text (from `smeg.answers.paths.path_reports`), and no reason code."""
+    The released response has only this text (from `actors.control.reports.paths.path_reports`), and no reason code."""
     text = reason.replace("this node is a client", "the local machine is a client")
     remark = "hole punching runs only while there is traffic, and has found no direct path"
     return f"{text}; {remark}" if reason.endswith(" is a client") else text

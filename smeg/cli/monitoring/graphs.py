@@ -10,8 +10,8 @@ import click
 from smeg.cli.parameters import MESH, output_option
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import MACHINE_FORMATS, CliSettings, serialise
+from smeg.client.graph.run import IMAGE_FORMATS, TEXT_FORMATS, fetch_graph, graph_fields, render
 from smeg.errors import LocalError
-from smeg.steps.graphs import IMAGE_FORMATS, TEXT_FORMATS, fetch_graph, graph_fields, render
 
 _GRAPH_FORMATS = (*TEXT_FORMATS, *IMAGE_FORMATS)
 

@@ -11,9 +11,9 @@ import orjson
 from smeg.cli.parameters import mesh_argument, output_option
 from smeg.cli.program import with_settings
 from smeg.cli.settings import MACHINE_FORMATS, CliSettings, serialise
+from smeg.client import inventories
 from smeg.edges.disk.files import write_file
 from smeg.edges.system.user_files import PUBLIC
-from smeg.steps import inventories
 
 
 @click.command()

@@ -13,8 +13,8 @@ from smeg.cli.output import sanitise, show_table
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import with_settings
 from smeg.cli.settings import TABLE, CliSettings
+from smeg.client.member_query import search
 from smeg.commands.members import MEMBERS
-from smeg.steps.member_query import search
 
 
 @click.command("query-mesh")

@@ -64,7 +64,7 @@ def status(settings: CliSettings, mesh: str | None) -> int:
     if settings.machine_format is not None and result["problems"]:
         # `smeg-cli upgrade` reads this output, and rolls back on any new problem. So problems that only the new version
         # can detect move to another field. Imported late: it loads the catalogue of problems.
-        from smeg.steps.upgrade_status import separate_newly_checked_problems
+        from smeg.client.upgrade_status import separate_newly_checked_problems
 
         result = separate_newly_checked_problems(result)
     settings.show(result, show_status)

@@ -15,10 +15,10 @@ from smeg.cli.output import TERMINAL_STATE_NAMES, coloured, print_message, sanit
 from smeg.cli.parameters import MESH
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.polling import interruptible_sleep
 from smeg.commands.node import EVENTS, EventRow, EventsRequest
 from smeg.edges.system.argument_types import BoundedInt, seconds
 from smeg.errors import LocalError
-from smeg.steps.polling import interruptible_sleep
 
 _DAEMON_STOPPED_CODES = ("daemon-not-running", "daemon-stopped", "daemon-stopping", "down")
 _COLOURS = {

@@ -26,6 +26,9 @@ from smeg.cli.program import report, shared_options, show_done, show_warning, wi
 from smeg.cli.qr import print_qr_code
 from smeg.cli.reach import accept_bridges_option, reach_in_force, reach_option
 from smeg.cli.settings import CliSettings
+from smeg.client.device_file_names import BACKUP_SUFFIX, MAX_TUNNEL_NAME, is_valid_file_name
+from smeg.client.devices import NewFiles, locate_device, new_device, remove_device
+from smeg.client.guests import subnets_in, with_guest_tag
 from smeg.commands.devices import (
     DISABLE_DEVICE,
     ENABLE_DEVICE,
@@ -41,9 +44,6 @@ from smeg.commands.members import DeviceRow
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.model.devices.device_list import NEVER
 from smeg.model.settings.owners import ordinary_tags
-from smeg.steps.device_file_names import BACKUP_SUFFIX, MAX_TUNNEL_NAME, is_valid_file_name
-from smeg.steps.devices import NewFiles, locate_device, new_device, remove_device
-from smeg.steps.guests import subnets_in, with_guest_tag
 
 _F = TypeVar("_F", bound=Callable[..., None])
 

@@ -10,22 +10,20 @@ import time
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 
-from smeg.answers.names.short_names import NOTE_CODES
-from smeg.answers.shared.wording import first_few
 from smeg.cli.settings import DaemonClient
+from smeg.client.configuring import load_config
+from smeg.client.polling import poll_for
 from smeg.commands.members import MEMBERS
 from smeg.commands.names import LIST_NAMES, NameList
 from smeg.commands.node import STATUS, Status
 from smeg.config.configuration import Config
-from smeg.edges.dns.host_resolver import HOSTS_FILE
-from smeg.edges.dns.resolved import is_system_resolver
+from smeg.dns.zone_meshes import SHORT_LABEL
+from smeg.edges.dns.host_resolver import HOSTS_FILE, is_system_resolver
 from smeg.edges.underlay.remote_hosts import resolve
 from smeg.errors import LocalError, SmegError
-from smeg.names.zone_meshes import SHORT_LABEL
-from smeg.problems.names import NAMES_NEED_DNS, NAMES_NOT_FOUND, RESOLVED_FALLBACK
-from smeg.replacing import replace
-from smeg.steps.configuring import load_config
-from smeg.steps.polling import poll_for
+from smeg.problems.names import NAMES_NEED_DNS, NAMES_NOT_FOUND, NOTE_CODES, RESOLVED_FALLBACK
+from smeg.util.replacing import replace
+from smeg.util.wording import first_few
 
 _FQDN_TIMEOUT = 5.0  # In seconds, like all timeouts here.
 _SHORT_NAMES_TIMEOUT = 20.0

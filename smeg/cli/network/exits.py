@@ -9,15 +9,15 @@ from pathlib import Path
 
 import click
 
-from smeg.argument_limits import LONGEST_PAUSE
 from smeg.cli.output import TERMINAL_STATE_NAMES, exceptions_text, local_time, show_table
 from smeg.cli.parameters import FILE, NODE, Duration
 from smeg.cli.program import UNHEALTHY, report, report_error, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
+from smeg.client.exits import EXIT_CHECK_SECONDS, UsedExits, advertise_exit, pause_exit, use_exit
+from smeg.commands.argument_limits import LONGEST_PAUSE
 from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, Advertiser, ExitList
 from smeg.errors import LocalError, Problem
-from smeg.notation import duration_text
-from smeg.steps.exits import EXIT_CHECK_SECONDS, UsedExits, advertise_exit, pause_exit, use_exit
+from smeg.util.notation import duration_text
 
 _UNDO_USE = "smeg-cli exit off"
 _UNDO_OFFER = "smeg-cli exit offer --stop"

@@ -17,17 +17,17 @@ from smeg.cli.parameters import DEVICE, FILE, Duration, mesh_argument, output_op
 from smeg.cli.program import report, show_done, show_warning, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
+from smeg.client.configuring import load_config
+from smeg.client.static_devices import new_static_device
+from smeg.client.wg_quick import wg_quick
 from smeg.commands.devices import DELETE_DEVICE, MAX_DEVICE_LIFETIME
 from smeg.commands.routes import PLAN, InterfacePlan
-from smeg.dns_labels import label_or_text
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
 from smeg.edges.disk.keyfiles import read_secret
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError, RemoteError
-from smeg.interface.wg_quick import wg_quick
-from smeg.steps.configuring import load_config
-from smeg.steps.static_devices import new_static_device
+from smeg.util.dns_labels import label_or_text
 
 
 @click.command()

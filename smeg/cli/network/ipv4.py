@@ -8,7 +8,7 @@ from smeg.cli.network_parameters import mesh_ipv4_network
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import show_done, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.steps.ipv4 import disable_ipv4, enable_ipv4
+from smeg.client.ipv4 import disable_ipv4, enable_ipv4
 
 
 @click.command()

@@ -8,19 +8,19 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from actors.host.edges.exit_setting import with_exit_override
+from actors.host.edges.kill_switch import LIFTED_FILE, is_kill_switch_on, remove_kill_switch
 from smeg.cli.program import report
+from smeg.client.configuring import load_config
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import write_exit_override
 from smeg.edges.disk.files import remove_file
 from smeg.edges.disk.symlinks import refuse_links
-from smeg.edges.host_setup.exit_setting import with_exit_override
-from smeg.edges.host_setup.kill_switch import LIFTED_FILE, is_kill_switch_on, remove_kill_switch
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import is_down
 from smeg.errors import LocalError
 from smeg.model.routes.exit_choice import ANY_EXIT_USE, ExitOverride
-from smeg.replacing import replace
-from smeg.steps.configuring import load_config
+from smeg.util.replacing import replace
 
 
 def warn_of_kill_switch() -> None:

@@ -7,10 +7,10 @@ import time
 from smeg.cli.network.dns_wait import await_record
 from smeg.cli.program import UNHEALTHY, report
 from smeg.cli.settings import CliSettings
+from smeg.client.polling import poll_for
 from smeg.commands.names import ADD_SERVICE_ADDRESS, AddServiceAddressRequest, ChangedServiceAddress
 from smeg.commands.shares import SHARES, ProviderRow
 from smeg.errors import SmegError
-from smeg.steps.polling import poll_for
 
 _CHECK_TIMEOUT = 15.0
 _SETTLING_SECONDS = 4.0

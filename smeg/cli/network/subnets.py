@@ -17,11 +17,11 @@ from smeg.cli.output import Cell, show_rows
 from smeg.cli.parameters import name
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.share_warnings import SITE_HAS_LOWER_PRIORITY
+from smeg.client.sharing import SharedNetwork, share_network, shows_real_addresses
 from smeg.commands.shares import SHARES, UNSHARE, ServiceAddressRow, ShareList, ShareRow
 from smeg.errors import Problem
 from smeg.problems.routes import CONTAINERS_BLOCKED
-from smeg.steps.share_warnings import SITE_HAS_LOWER_PRIORITY
-from smeg.steps.sharing import SharedNetwork, share_network, shows_real_addresses
 
 
 @click.command()

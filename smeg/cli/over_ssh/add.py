@@ -23,19 +23,19 @@ from smeg.cli.parameters import name as name_type
 from smeg.cli.parameters import one_of, only_mesh
 from smeg.cli.program import FAILED, report, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.redaction import problem_fields
+from smeg.client.remote.adding import AddJob, AddRequest, mesh_to_add_to
+from smeg.client.remote.builds import Builds
+from smeg.client.remote.machine import RemoteMachine
+from smeg.client.remote.new_machine import NewMachine
+from smeg.client.ssh.accounts import ssh_accounts
+from smeg.client.ssh.connection import log_in
+from smeg.client.ssh.destinations import with_default_port
+from smeg.client.ssh.settings import Setting, as_options
 from smeg.commands.invitations import AdmissionArguments
 from smeg.commands.members import RoleName
-from smeg.edges.ssh.accounts import ssh_accounts
-from smeg.edges.ssh.connection import log_in
-from smeg.edges.ssh.destinations import with_default_port
-from smeg.edges.ssh.settings import Setting, as_options
 from smeg.errors import SmegError
 from smeg.model.settings.owners import owner_tag
-from smeg.steps.redaction import problem_fields
-from smeg.steps.remote.adding import AddJob, AddRequest, mesh_to_add_to
-from smeg.steps.remote.builds import Builds
-from smeg.steps.remote.machine import RemoteMachine
-from smeg.steps.remote.new_machine import NewMachine
 
 _MAX_PARALLEL = 16
 _Results = dict[str, Mapping[str, object]]

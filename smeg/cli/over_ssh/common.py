@@ -14,11 +14,11 @@ import click
 from smeg.cli.parameters import FILE, MESH
 from smeg.cli.program import report, report_error
 from smeg.cli.settings import CliSettings
-from smeg.edges.ssh.destinations import MAX_PORT
-from smeg.edges.ssh.settings import Setting, key_file
+from smeg.client.remote.own_node import LocalNode
+from smeg.client.ssh.destinations import MAX_PORT
+from smeg.client.ssh.settings import Setting, key_file
 from smeg.errors import Problem
-from smeg.replacing import replace
-from smeg.steps.remote.own_node import LocalNode
+from smeg.util.replacing import replace
 
 _DAEMON_TIMEOUT_SECONDS = 30.0
 _print_lock = Lock()

@@ -14,8 +14,8 @@ from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.cli.setup.daemon_options import start_daemon
 from smeg.cli.setup.join_or_create import check_not_evicted, find_or_create_mesh
 from smeg.commands.meshes import LIST_MESHES
-from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
+from smeg.util.dns_labels import label_or_text
 
 
 def needs_up(settings: CliSettings, local: DaemonClient, name: str | None) -> bool:

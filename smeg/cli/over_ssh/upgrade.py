@@ -15,16 +15,16 @@ from smeg.cli.over_ssh import common
 from smeg.cli.parameters import NODE, only_mesh
 from smeg.cli.program import FAILED, UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings, DaemonClient
+from smeg.client.redaction import problem_fields
+from smeg.client.remote.builds import Builds
+from smeg.client.remote.member_logins import MemberLogins
+from smeg.client.remote.members import find_members
+from smeg.client.remote.upgrading import AUTO_ROLLBACK_NOTE, Outcome, Upgrader
+from smeg.client.ssh.destinations import MAX_PORT
+from smeg.client.ssh.settings import Setting
 from smeg.commands.members import IDENTIFY, MEMBERS, MemberList, MemberRow
-from smeg.edges.ssh.destinations import MAX_PORT
-from smeg.edges.ssh.settings import Setting
 from smeg.errors import SmegError
-from smeg.gossip_versions import is_unsupported
-from smeg.steps.redaction import problem_fields
-from smeg.steps.remote.builds import Builds
-from smeg.steps.remote.member_logins import MemberLogins
-from smeg.steps.remote.members import find_members
-from smeg.steps.remote.upgrading import AUTO_ROLLBACK_NOTE, Outcome, Upgrader
+from smeg.wire.versions import is_unsupported
 
 
 @click.command()

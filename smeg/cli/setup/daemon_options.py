@@ -7,14 +7,9 @@ from collections.abc import Mapping
 import click
 
 from smeg.cli.daemon.config_update import update_config
-from smeg.cli.daemon.process import (
-    Running,
-    check_may_start,
-    daemon_answers,
-    ensure_running,
-    restart_daemon,
-)
+from smeg.cli.daemon.process import Running, check_may_start, daemon_answers, ensure_running, restart_daemon
 from smeg.cli.settings import CliSettings
+from smeg.client.configuring import config_or_defaults, load_config
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.node import RELOAD
 from smeg.commands.values import MeshName
@@ -26,8 +21,7 @@ from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.underlay.proxy_password import save_password
 from smeg.errors import LocalError
 from smeg.problems.interfaces import no_ipv6_problem
-from smeg.replacing import replace
-from smeg.steps.configuring import config_or_defaults, load_config
+from smeg.util.replacing import replace
 
 
 def start_daemon(settings: CliSettings, config_values: Mapping[str, object], proxy: str | None = None) -> Running:

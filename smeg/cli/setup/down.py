@@ -15,9 +15,13 @@ from pathlib import Path
 
 import click
 
+from actors.host.edges.exit_setting import with_exit_override
+from actors.host.edges.kill_switch import is_kill_switch_on, lift_kill_switch, rearm_kill_switch, restore_routing
 from smeg.cli.daemon.process import node_service, require_root
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.configuring import config_or_defaults, load_config
+from smeg.client.dependents import dependency_warnings, last_provider_warnings
 from smeg.commands.members import MEMBERS, MemberList
 from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.commands.shares import SHARES
@@ -25,8 +29,6 @@ from smeg.config.configuration import Config
 from smeg.edges.disk.files import ensure_private_folder, store_errors, sync_folder, write_file
 from smeg.edges.disk.lock import LOCK_FILE, is_locked
 from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved
-from smeg.edges.host_setup.exit_setting import with_exit_override
-from smeg.edges.host_setup.kill_switch import is_kill_switch_on, lift_kill_switch, rearm_kill_switch, restore_routing
 from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import DOWN, MARKERS, SOCKET, is_daemon_of_machine, is_down
@@ -38,8 +40,6 @@ from smeg.edges.system.userspace_mode import has_own_daemon
 from smeg.edges.system.writable import can_write
 from smeg.edges.underlay.http_proxy import proxy_variables
 from smeg.errors import LocalError, suppress_codes
-from smeg.steps.configuring import config_or_defaults, load_config
-from smeg.steps.dependents import dependency_warnings, last_provider_warnings
 
 _CLEAN_UP_SECONDS = 60.0
 _MARKER_TEXT = b"`smeg-cli down` has written this file. smeg-node does not run until `smeg-cli up` removes it.\n"

@@ -7,11 +7,11 @@ from ipaddress import IPv4Address
 from typing import TypedDict
 
 from smeg.cli.settings import CliSettings
+from smeg.client.polling import poll_for
 from smeg.commands.members import MEMBERS
 from smeg.commands.node import STATUS
 from smeg.model.addressing.ipv4 import number_of
 from smeg.problems.routes import IPV4_OUT_OF_RANGE, IPV4_TAKEN, IPV4_UNUSED
-from smeg.steps.polling import poll_for
 
 _TIMEOUT = 15.0
 """In seconds. A new member must first sync the state of the mesh."""

@@ -18,6 +18,10 @@ from smeg.cli.membership.join import report_clock_skew
 from smeg.cli.membership.mesh_name_conflict import handle_mesh_name_conflict
 from smeg.cli.parameters import eviction_message
 from smeg.cli.settings import CliSettings
+from smeg.client.codes.short_codes import Code
+from smeg.client.inviting import may_belong_to_code
+from smeg.client.new_mesh import create_mesh
+from smeg.client.polling import poll_for, poll_until
 from smeg.commands.invitations import LIST_TOKENS
 from smeg.commands.members import MEMBERS, MemberRow
 from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, LIST_MESHES, JoinedMesh, JoinMeshRequest, MeshRow
@@ -26,13 +30,9 @@ from smeg.commands.values import InMesh, MeshName
 from smeg.config.variables import TOKEN_VARIABLE
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError, SmegError
-from smeg.local.codes.short_codes import Code
 from smeg.problems.daemon import MESH_DAMAGED, MESH_FORMAT_TOO_NEW, STORE_FAILED
 from smeg.problems.members import AUTO_JOIN_DISABLED, NOT_JOINED
-from smeg.replacing import replace
-from smeg.steps.inviting import may_belong_to_code
-from smeg.steps.new_mesh import create_mesh
-from smeg.steps.polling import poll_for, poll_until
+from smeg.util.replacing import replace
 
 DEFAULT_MESH = "home"
 _START_TIMEOUT_SECONDS = 30.0

@@ -11,6 +11,8 @@ from smeg.cli.output import print_message, sanitise
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.cli.setup.daemon_options import reconfigure
+from smeg.client.configuring import config_or_defaults
+from smeg.client.polling import poll_for
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LIST_MESHES
@@ -19,14 +21,12 @@ from smeg.commands.node import STATUS
 from smeg.commands.values import ProblemRow
 from smeg.config.userspace import ineffective_keys
 from smeg.config.userspace_ports import LocalForward, PublishedPort
-from smeg.dns_labels import is_label
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.netstack.lookups import SHORT_NAME_SECONDS, look_up
 from smeg.edges.underlay.http_proxy import proxy_variables
 from smeg.errors import LocalError
 from smeg.problems.interfaces import LISTEN_FAILED
-from smeg.steps.configuring import config_or_defaults
-from smeg.steps.polling import poll_for
+from smeg.util.dns_labels import is_label
 
 _OPEN_SECONDS = 30.0
 _STALE_SECONDS = 3.0

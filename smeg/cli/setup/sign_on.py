@@ -9,14 +9,14 @@ import click
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.cli.setup.join_or_create import MeshSetup, existing_mesh, join
+from smeg.client.configuring import config_or_defaults
+from smeg.client.polling import poll_for
+from smeg.client.sign_on_client import SignOnClient
 from smeg.commands.node import STATUS
 from smeg.commands.sign_on import JoinResponse
-from smeg.edges.serving.sign_on_client import SignOnClient
 from smeg.edges.underlay.http_proxy import find_proxy
 from smeg.errors import LocalError
 from smeg.problems.members import ACCESS_ENDING, MEMBERSHIP_EXPIRED
-from smeg.steps.configuring import config_or_defaults
-from smeg.steps.polling import poll_for
 
 _EXTENSION_SECONDS = 90.0
 """How long a new lease (the time for which a sign-in grants access) may take to reach this machine."""

@@ -13,12 +13,8 @@ import time
 
 import click
 
-from smeg.answers.doctor.port_check import firewall_of_commands
 from smeg.cli.daemon.config_update import update_config
-from smeg.cli.daemon.process import (
-    NO_AUTOSTART_HINT,
-    Running,
-)
+from smeg.cli.daemon.process import NO_AUTOSTART_HINT, Running
 from smeg.cli.membership.join import read_invitation, report_other_expiry, report_other_tags
 from smeg.cli.membership.token_cache import remove_cached_token
 from smeg.cli.network.dns_wait import await_names, await_own_name, dns_names
@@ -34,14 +30,23 @@ from smeg.cli.setup.join_or_create import DEFAULT_MESH, MeshSetup, check_not_evi
 from smeg.cli.setup.local_ports import LocalPorts, await_local_ports, postpone_forwards, save_forwards, show_local_ports
 from smeg.cli.setup.userspace import userspace_values
 from smeg.cli.sudo import with_sudo
+from smeg.client.configuring import load_config
+from smeg.client.doctor.port_check import firewall_of_commands
+from smeg.client.doctor.run import commands_to_open_ports, lan_only_hint
+from smeg.client.granting import hint_with_admins
+from smeg.client.inviting import may_be_admin
+from smeg.client.ipv4 import own_ipv4
+from smeg.client.join_codes import new_join_code
+from smeg.client.pings import MAX_PINGED, ping_all
+from smeg.client.polling import poll_for
+from smeg.client.rules_wait import await_missing_nftables
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.node import STATUS
 from smeg.commands.values import SHORT_ID_LENGTH, ProblemRow
 from smeg.config.values import parse_public_endpoint
-from smeg.dns_labels import label_or_text
-from smeg.edges.serving.control_group import VIEWERS
+from smeg.edges.control_socket.control_group import VIEWERS
 from smeg.edges.system.accounts import is_listed
 from smeg.edges.system.argument_types import parse_argument
 from smeg.edges.system.down_marker import SOCKET, is_down
@@ -51,16 +56,8 @@ from smeg.errors import LocalError
 from smeg.problems.kind import ProblemKind
 from smeg.problems.names import NAME_SHARED
 from smeg.problems.routes import SUBNET_IN_TWO_MESHES
-from smeg.public_addresses import is_public
-from smeg.steps.configuring import load_config
-from smeg.steps.doctor import commands_to_open_ports, lan_only_hint
-from smeg.steps.granting import hint_with_admins
-from smeg.steps.inviting import may_be_admin
-from smeg.steps.ipv4 import own_ipv4
-from smeg.steps.join_codes import new_join_code
-from smeg.steps.pings import MAX_PINGED, ping_all
-from smeg.steps.polling import poll_for
-from smeg.steps.rules_wait import await_missing_nftables
+from smeg.util.dns_labels import label_or_text
+from smeg.util.public_addresses import is_public
 
 _FIRST_REPLY_TIMEOUT = 30.0
 """Seconds to wait for the first member to reply to a ping, unless --timeout is given."""

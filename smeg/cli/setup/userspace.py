@@ -13,6 +13,8 @@ import click
 
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.configuring import default_config, default_config_file, load_config
+from smeg.client.overlay import Overlay
 from smeg.config.userspace import check_userspace
 from smeg.config.userspace_ports import local_forward, published_port
 from smeg.documents.endpoints import Endpoint
@@ -20,9 +22,7 @@ from smeg.edges.netstack.building import build_if_missing
 from smeg.edges.netstack.streams import receive
 from smeg.edges.system.argument_types import BoundedInt, parse_argument
 from smeg.errors import LocalError
-from smeg.replacing import replace
-from smeg.steps.configuring import default_config, default_config_file, load_config
-from smeg.steps.overlay import Overlay
+from smeg.util.replacing import replace
 
 _CONNECT_SECONDS = 30.0
 

@@ -10,12 +10,12 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from smeg.documents.addresses import MESH_ID
-from smeg.domains import external_domain
 from smeg.edges.disk.loader import load, save
 from smeg.edges.disk.state_files import ACCEPTED_NAMES
 from smeg.errors import suppress_codes
 from smeg.problems.daemon import STATE_FILE_DAMAGED, STORE_FAILED
-from smeg.text_decoding import decode
+from smeg.util.domains import external_domain
+from smeg.util.text_decoding import decode
 
 FILE = ACCEPTED_NAMES.name
 _HEADER = "# Written by `smeg-cli name accept`: a domain, and the id of the mesh that may give names in it.\n"

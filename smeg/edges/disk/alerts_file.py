@@ -11,7 +11,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta, Struct
 
-from smeg.argument_limits import LONGEST_ALERT_DELAY, SHORTEST_ALERT_DELAY
+from smeg.commands.argument_limits import LONGEST_ALERT_DELAY, SHORTEST_ALERT_DELAY
 from smeg.documents.keys import NodeKey
 from smeg.edges.disk import loader
 from smeg.edges.disk.state_files import ALERTS, MESHES

@@ -22,6 +22,7 @@ from pathlib import Path
 from shutil import rmtree
 from typing import NamedTuple
 
+from smeg.crdt.persisted_state import documents_mentioning, load_persisted_state
 from smeg.documents.keys import node_key
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk import state_files
@@ -43,8 +44,7 @@ from smeg.edges.disk.mesh_folder import BACKED_UP, MeshFolder, is_folder_of_left
 from smeg.edges.disk.restored_name import write_restored_name
 from smeg.edges.disk.state_files import DESCRIPTION, IDENTITY_KEY, MESHES
 from smeg.errors import LocalError, RemoteError
-from smeg.local.persisted_state import documents_mentioning, load_persisted_state
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 STAGING_FOLDER = ".restoring"
 COMMITTED_FOLDER = ".restored"

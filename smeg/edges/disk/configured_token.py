@@ -11,7 +11,7 @@ from pathlib import Path
 from smeg.edges.disk.files import PRIVATE_FILE, store_errors, sync_folder
 from smeg.edges.disk.state_files import STAYS_OUT
 from smeg.errors import LocalError
-from smeg.text_decoding import decode
+from smeg.util.text_decoding import decode
 
 MAX_FILE_BYTES = 128 * 1024
 """A token may be in UTF-16, and have other text around it."""

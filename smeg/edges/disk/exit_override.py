@@ -1,6 +1,6 @@
 """Reads and writes `exit.json`: the runtime override (`smeg-cli exit`) of whether this host uses or is an exit node.
 
-`smeg/edges/host_setup/exit_setting.py` decides what applies if the file is lost.
+`actors/host/edges/exit_setting.py` decides what applies if the file is lost.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from smeg.edges.disk.loader import load, save
 from smeg.edges.disk.state_files import EXIT
 from smeg.model.routes.exit_choice import USER_PREFIX, ExitExceptions, ExitOverride
 from smeg.model.storage.damage import Damage
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 def load_exit_override(folder: Path, is_expected: bool = False) -> tuple[ExitOverride | None, Damage | None]:

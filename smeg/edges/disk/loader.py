@@ -26,7 +26,7 @@ from smeg.edges.disk.files import (
 from smeg.edges.disk.state_files import Format, Policy, StateFile
 from smeg.errors import LocalError
 from smeg.model.storage.damage import Damage, Fault
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 MAX_DAMAGED_COPIES = 5
 

@@ -35,7 +35,7 @@ from smeg.model.storage.damage import Damage, Fault
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.problems.daemon import ADMIN_KEY_MISSING, MESH_DAMAGED
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 BACKED_UP = files.BACKED_UP.name
 EXPORTED = files.ROOT_EXPORTED.name

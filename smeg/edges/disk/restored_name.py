@@ -10,10 +10,10 @@ import socket
 from pathlib import Path
 
 from smeg.config.configuration import defaults
-from smeg.dns_labels import is_label
 from smeg.edges.disk.loader import load, remove, save, single_line
 from smeg.edges.disk.state_files import RESTORED_NAME
 from smeg.model.storage.damage import Damage
+from smeg.util.dns_labels import is_label
 
 FILE = RESTORED_NAME.name
 

@@ -16,7 +16,7 @@ from smeg.edges.disk.loader import load, remove, save
 from smeg.edges.disk.state_files import KILL_SWITCH, StateFile
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.storage.damage import Damage
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 _COMMENT = b"# exit.json: "
 _TABLE = re.compile(r"^table inet \S+ \{\n[^\0]*\}\s*\Z", re.MULTILINE)

@@ -1,6 +1,6 @@
 """Reads and writes `short-names.json`, which pins what each single-label host name refers to on this host.
 
-The first binding of a name wins, so that members and LAN hosts cannot hijack each other (`smeg/names/short_names.py`).
+The first binding of a name wins, so that members and LAN hosts cannot hijack each other (`actors/dns/short_names.py`).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import orjson
 from smeg.edges.disk.loader import load, save
 from smeg.edges.disk.state_files import DNS_SHORT_NAMES, SHORT_NAMES, StateFile
 from smeg.model.storage.damage import Damage
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 FILE = SHORT_NAMES.name
 DNS_SERVER_FILE = DNS_SHORT_NAMES.name

@@ -46,7 +46,7 @@ from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.problems.daemon import DATABASE_DAMAGED, STORE_FAILED
 from smeg.problems.members import REPLACED_BY_RESTORE
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 _MESH_ID = re.compile(r"[a-z2-7]{1,63}")
 _DAMAGED_FOLDER = re.compile(r"([a-z2-7]{1,63})\.damaged-\d+")

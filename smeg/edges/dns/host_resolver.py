@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import socket
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
@@ -52,3 +53,25 @@ def read_or_empty(file: Path) -> str:
         return file.read_text(errors="replace")
     except OSError:
         return ""
+
+
+SOCKET = Path("/run/systemd/resolve/io.systemd.Resolve")
+"""The socket on which resolved listens. The file remains when resolved stops."""
+PROGRAM = "resolvectl"
+
+
+def _is_usable(path: Path) -> bool:
+    return is_running(path) and shutil.which(PROGRAM) is not None
+
+
+def is_running(path: Path = SOCKET) -> bool:
+    with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as client:
+        client.setblocking(False)
+        client.connect(str(path))
+        return True
+    return False
+
+
+def is_system_resolver(configuration: Path = Path("/etc/resolv.conf"), path: Path = SOCKET) -> bool:
+    """Whether /etc/resolv.conf links to resolved's stub file, resolved runs, and `resolvectl` is installed."""
+    return configuration.resolve() == path.parent / "stub-resolv.conf" and _is_usable(path)

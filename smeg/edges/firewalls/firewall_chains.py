@@ -24,7 +24,7 @@ from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.root_helper import ask, here_or_in_helper
 from smeg.edges.system.root_requests import HasLegacyIptables
 from smeg.edges.system.sysctls import read_kernel_file
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 _IPTABLES = (("iptables", 4), ("ip6tables", 6), ("iptables-legacy", 4), ("ip6tables-legacy", 6))
 _DROPS = re.compile(r'"(?:drop|reject)":|"name":"(?:DROP|REJECT)"|-j (?:DROP|REJECT)\b')

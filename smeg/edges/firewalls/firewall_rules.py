@@ -16,7 +16,7 @@ from msgspec import Struct
 from smeg.edges.firewalls.firewall_chains import FilterChain, FilterRule, destination_ports
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS, Opening
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 COMMENT_PREFIX = "smegmesh "
 """Begins the comment of each rule that smegmesh adds. The interface and a unique description follow."""

@@ -27,7 +27,7 @@ from smeg.edges.system import root_helper
 from smeg.edges.system.commands import run
 from smeg.edges.system.root_requests import EnsurePolicy, PolicyOpening
 from smeg.model.host_setup.firewall_openings import Opening
-from smeg.prefixes import Network, collapse_networks
+from smeg.util.prefixes import Network, collapse_networks
 
 POLICY = "smegmesh"
 RELOAD = "--reload"

@@ -15,8 +15,8 @@ from ipaddress import IPv4Network, IPv6Network, ip_address
 from typing import Literal
 
 from smeg.edges.netlink.requests import GET, HEADER_BYTES, U32, Attributes, Netlink, attribute, attributes, number_in
-from smeg.host.nft_text import collapsed
 from smeg.model.host_setup.kernel_routing import PROTOCOL, Address, ListedRoute, Network, Refusal
+from smeg.model.host_setup.nft_text import collapsed
 
 FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
 RTM_GETROUTE = 26

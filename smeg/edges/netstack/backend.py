@@ -20,7 +20,7 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.edges.wireguard.errors import error_for_errno, port_in_use
 from smeg.errors import LocalError, Problem
 from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState, Operation, PeerStats, RemovePeer, SetPeer, Table
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 class NetstackBackend(DryRunBackend):

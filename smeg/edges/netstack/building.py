@@ -15,11 +15,11 @@ from itertools import filterfalse
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from smeg.default_paths import cache_folder
 from smeg.edges.disk.files import store_errors
 from smeg.edges.system.userspace_mode import HELPER
 from smeg.errors import LocalError, Problem
 from smeg.problems.interfaces import NETSTACK_OUTDATED, NO_BACKEND
+from smeg.util.default_paths import cache_folder
 
 SOURCE = Path(__file__).with_name("go")
 _ANSWER_SECONDS = 10.0

@@ -36,8 +36,8 @@ from smeg.edges.system.sockets import closed_on_error
 from smeg.edges.system.userspace_mode import HELPER
 from smeg.edges.wireguard import uapi
 from smeg.edges.wireguard.errors import error_for_errno
-from smeg.host.own_pings import ECHO_ID, ROUTINE_TEST_PREFIX, SELF_TEST_PREFIX
 from smeg.problems.interfaces import INTERFACE_GONE, NO_BACKEND
+from smeg.wire.own_pings import ECHO_ID, ROUTINE_TEST_PREFIX, SELF_TEST_PREFIX
 
 MAX_MESSAGE = 65536
 _HUNG_SECONDS = 30.0

@@ -5,11 +5,11 @@ from __future__ import annotations
 import socket
 from typing import Protocol
 
+from smeg.acl.entities import Network
+from smeg.acl.in_memory import DryRunRulesTable
+from smeg.acl.services import Service
+from smeg.acl.targets import Targets
 from smeg.edges.netstack.helper import Helper
-from smeg.host.dry_run import DryRunRulesTable
-from smeg.rules.entities import Network
-from smeg.rules.services import Service
-from smeg.rules.targets import Targets
 
 
 class InboundHandler(Protocol):

@@ -17,8 +17,8 @@ from smeg.edges.underlay.pings import ECHO_BODY, SO_TIMESTAMPNS, arrived_at, pat
 from smeg.edges.wireguard.underlay import Underlay
 from smeg.errors import suppress_codes
 from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
-from smeg.relaying.local_addresses import LocalAddresses
-from smeg.relaying.port import OffloadResult, Outgoing
+from smeg.model.tunnels.local_addresses import LocalAddresses
+from smeg.model.tunnels.port import OffloadResult, Outgoing
 
 _MAX_PER_READ = 512
 _ECHO_BODY_AT = 48
@@ -56,7 +56,7 @@ class _Channel:
 
 
 class NetstackPort:
-    """`smeg/relaying/port.py` documents the methods. Nothing is offloaded."""
+    """`smeg/model/tunnels/port.py` documents the methods. Nothing is offloaded."""
 
     last_offload = OffloadResult()
 

@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 
 import click
 
-from smeg import notation
+from smeg.util import notation
 
 _T = TypeVar("_T")
 

@@ -13,12 +13,12 @@ from msgspec import Struct
 
 from smeg.config.configuration import Config, defaults, parse
 from smeg.config.variables import with_variables
-from smeg.default_paths import config_files
 from smeg.edges.system import daemon_user, root_helper
 from smeg.edges.system.root_requests import ReadConfiguration
 from smeg.errors import LocalError
-from smeg.replacing import replace
-from smeg.text_decoding import decode
+from smeg.util.default_paths import config_files
+from smeg.util.replacing import replace
+from smeg.util.text_decoding import decode
 
 
 class ConfigText(Struct, frozen=True):

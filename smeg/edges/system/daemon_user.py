@@ -18,9 +18,9 @@ from typing import NamedTuple, TypeVar
 
 from msgspec import DecodeError, msgpack
 
-from smeg.default_paths import config_files
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError, Problem, SmegError
+from smeg.util.default_paths import config_files
 
 USER_NAME = "smeg-node"
 TMPFS_FOLDER = Path("/run", USER_NAME)

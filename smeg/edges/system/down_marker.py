@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from smeg.default_paths import config_files, control_socket, default_folders
 from smeg.errors import LocalError
+from smeg.util.default_paths import config_files, control_socket, default_folders
 
 CONFIG_FILES = config_files(root=True, environ={})
 SOCKET = control_socket(default_folders(root=True, environ={})[1])  # The system daemon's, in its default `runtimeDir`.

@@ -8,9 +8,9 @@ import pwd
 import resource
 from pathlib import Path
 
-from smeg.answers.metrics.families import ProcessUsage
 from smeg.commands.node import DaemonPrivileges
 from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
+from smeg.model.process_usage import ProcessUsage
 
 OPEN_FILES = 65536
 """Enough for twice the gossip connection limit, because new connections may arrive before old ones are closed. libzmq

@@ -1,4 +1,4 @@
-"""Sends requests from the unprivileged daemon to its root helper (`smeg/edges/as_root/`).
+"""Sends requests from the unprivileged daemon to its root helper (`actors/root_helper/`).
 
 For each call, the daemon passes a new socket to the helper (SCM_RIGHTS). That socket carries one request and one
 response, each a line of JSON. So any thread can call, and a slow hook delays no other call. Each call has a timeout.

@@ -1,4 +1,4 @@
-"""Declares every request that the unprivileged daemon can send to its root helper (`smeg/edges/as_root/`).
+"""Declares every request that the unprivileged daemon can send to its root helper (`actors/root_helper/`).
 
 The helper does not trust the daemon. A request holds only names, addresses and numbers, and is refused unless each
 matches its declared type. Commands and paths come from the configuration, which the helper reads itself.

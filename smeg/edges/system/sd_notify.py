@@ -6,7 +6,7 @@ import os
 import socket
 from contextlib import suppress
 
-from smeg.schedule import Schedule
+from smeg.util.schedule import Schedule
 
 READY = "READY=1"
 STOPPING = "STOPPING=1"

@@ -9,7 +9,7 @@ from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from smeg.errors import LocalError
-from smeg.text_decoding import decode
+from smeg.util.text_decoding import decode
 
 PRIVATE = 0o600
 PUBLIC = 0o644

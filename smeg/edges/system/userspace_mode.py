@@ -7,8 +7,8 @@ import re
 from contextlib import suppress
 from pathlib import Path
 
-from smeg.default_paths import default_config_file, default_folders, lasting_runtime_dir
 from smeg.errors import suppress_codes
+from smeg.util.default_paths import default_config_file, default_folders, lasting_runtime_dir
 
 HELPER = "smeg-netstack"
 

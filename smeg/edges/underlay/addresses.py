@@ -21,8 +21,8 @@ from smeg.edges.system.interfaces import (
 )
 from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.model.tunnels.interface import DIRECT_MARK
-from smeg.public_addresses import is_public
-from smeg.replacing import replace
+from smeg.util.public_addresses import is_public
+from smeg.util.replacing import replace
 
 _IPV6_ADDR_PREFERENCES = 72
 _IPV6_PREFER_SRC_PUBLIC = 2

@@ -21,7 +21,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.sockets import closed_on_error, parse_address
 from smeg.edges.underlay.proxy_password import saved_password
 from smeg.edges.underlay.remote_hosts import connect
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 _MAX_HEAD_BYTES = 16 * 1024
 

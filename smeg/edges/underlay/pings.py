@@ -16,7 +16,7 @@ from contextlib import closing, suppress
 from ipaddress import IPv6Address
 
 from smeg.edges.system.sockets import accept_only_icmp6_type, closed_on_error, is_readable
-from smeg.host.own_pings import ECHO_ID, SELF_TEST_PREFIX
+from smeg.wire.own_pings import ECHO_ID, SELF_TEST_PREFIX
 
 _ECHO_REQUEST = 128
 _ECHO_REPLY = 129

@@ -16,7 +16,7 @@ from smeg.edges.system.sockets import (
     attach_filter,
     closed_on_error,
 )
-from smeg.host.own_pings import ECHO_ID, ROUTINE_TEST_PREFIX
+from smeg.wire.own_pings import ECHO_ID, ROUTINE_TEST_PREFIX
 
 _IPV6_HEADER = 40
 """Bytes of an IPv6 header. The source address is at offset 8, the destination address at 24."""

@@ -18,7 +18,7 @@ from ipaddress import IPv4Network, IPv6Network
 from smeg.documents.keys import KEY_BYTES
 from smeg.model.addressing.ipv4 import ALL_IPV4, is_private, unmapped
 from smeg.model.tunnels.interface import RemovePeer, SetPeer, WgPeer
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 class AllowedIps:

@@ -8,7 +8,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 
 from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.model.tunnels.flow import Flow
-from smeg.relaying.port import OffloadResult
+from smeg.model.tunnels.port import OffloadResult
 
 
 class BackgroundOffload:

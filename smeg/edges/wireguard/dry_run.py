@@ -11,8 +11,8 @@ from zlib import crc32
 
 from smeg.documents.keys import x25519_public
 from smeg.edges.wireguard.errors import check_mtu, check_name
-from smeg.interface.interface_model import InterfaceModel
 from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState, Operation, PeerStats, SetInterface, Table
+from smeg.model.tunnels.interface_model import InterfaceModel
 from smeg.problems.interfaces import INTERFACE_GONE
 
 _FIRST_DYNAMIC_PORT = 49152  # RFC 6335, section 6.

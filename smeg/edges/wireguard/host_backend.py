@@ -17,7 +17,6 @@ from smeg.edges.wireguard.errors import check_mtu, check_name, interface_taken, 
 from smeg.edges.wireguard.routes import Routes, prefixes_by_table
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem
-from smeg.interface.operations import batches
 from smeg.model.tunnels.interface import (
     AddAddress,
     AddRoute,
@@ -31,8 +30,9 @@ from smeg.model.tunnels.interface import (
     SetPeer,
     Table,
 )
+from smeg.model.tunnels.operations import batches
 from smeg.problems.interfaces import INTERFACE_GONE
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 class OpenInterface(Struct):

@@ -46,7 +46,7 @@ from smeg.model.tunnels.interface import (
     SetPeer,
     WgPeer,
 )
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 MESSAGE_BYTES = 32 << 10
 """The target size of a message with peers."""

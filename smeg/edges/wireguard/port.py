@@ -39,11 +39,11 @@ from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
 from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
 from smeg.model.tunnels.interface import INITIATION_BYTES
-from smeg.paths.evidence.path_probes import MAGIC
-from smeg.public_addresses import is_public
-from smeg.relaying.local_addresses import LocalAddresses
-from smeg.relaying.port import OffloadResult, Outgoing
-from smeg.relaying.table import COOKIE, COOKIE_BYTES, DATA, INITIATION, MIN_DATA_BYTES, RESPONSE, RESPONSE_BYTES
+from smeg.model.tunnels.local_addresses import LocalAddresses
+from smeg.model.tunnels.port import OffloadResult, Outgoing
+from smeg.util.public_addresses import is_public
+from smeg.wire.own_pings import MAGIC
+from smeg.wire.wireguard import COOKIE, COOKIE_BYTES, DATA, INITIATION, MIN_DATA_BYTES, RESPONSE, RESPONSE_BYTES
 
 _HANDSHAKE_SIZES = {INITIATION: INITIATION_BYTES, RESPONSE: RESPONSE_BYTES, COOKIE: COOKIE_BYTES}
 _HANDSHAKE_BODY = b"|".join(b".{%d}" % (size - len(header)) for header, size in _HANDSHAKE_SIZES.items())
@@ -74,7 +74,7 @@ _ACCEPT = (0x06, 0, 0, 0x40000)
 
 
 class WireGuardPort:
-    """The raw sockets and the nftables offload of one port. `smeg/relaying/port.py` documents the methods."""
+    """The raw sockets and the nftables offload of one port. `smeg/model/tunnels/port.py` documents the methods."""
 
     def __init__(self, port: int, receives_probes: bool = True) -> None:
         self._port = port

@@ -26,7 +26,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.rtnetlink import Link
 from smeg.model.tunnels.flow import DEFAULT_SOURCE, PLAIN_TTL, Flow, fitting_batch_ttls
 from smeg.model.tunnels.path_state import LOCALHOST
-from smeg.relaying.table import MIN_DATA_BYTES
+from smeg.wire.wireguard import MIN_DATA_BYTES
 
 SUSPENSION_MILLISECONDS = 500
 """How long a sender's offload stays suspended after it has mixed packets for several receivers."""

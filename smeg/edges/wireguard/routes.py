@@ -1,4 +1,4 @@
-"""Manages the IPv6 routes of mesh interfaces. `smeg/host/ipv6_rules.py` plans the policy routing rules for the tables.
+"""Manages the IPv6 routes of mesh interfaces. `actors/host/ipv6_rules.py` plans the policy routing rules for the tables.
 
 | Table | Routes |
 |---|---|
@@ -36,7 +36,7 @@ from smeg.model.host_setup.kernel_routing import (
 )
 from smeg.model.routes.load_balancing import is_part_of_default
 from smeg.model.tunnels.interface import Table
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 _move_lock = Lock()
 """Held to move or remove routes and to set MTUs, because each interface's thread moves the routes of all meshes."""

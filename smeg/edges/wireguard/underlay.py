@@ -14,7 +14,7 @@ from smeg.edges.underlay.short_cache import cached_for_a_second
 from smeg.edges.underlay.traffic_sample import TrafficSample
 from smeg.edges.underlay.udp_probes import UdpProbes
 from smeg.edges.wireguard.port import WireGuardPort
-from smeg.relaying import port as relaying
+from smeg.model.tunnels import port as relaying
 
 _may_be_overlay = cached_for_a_second(may_be_overlay)
 _MTU_OPTION = {socket.AF_INET: (socket.IPPROTO_IP, 14), socket.AF_INET6: (socket.IPPROTO_IPV6, 24)}
@@ -22,7 +22,7 @@ _MTU_OPTION = {socket.AF_INET: (socket.IPPROTO_IP, 14), socket.AF_INET6: (socket
 
 
 class Underlay(Resolver):
-    """Implements the protocol in `smeg/interface/underlay.py`. Sockets are opened on first use."""
+    """Implements the protocol in `actors/wireguard_device/underlay.py`. Sockets are opened on first use."""
 
     def __init__(self) -> None:
         super().__init__()

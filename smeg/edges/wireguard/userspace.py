@@ -29,7 +29,7 @@ from smeg.edges.wireguard.uapi import DeviceReader, UapiDevice, UapiSocket, Uapi
 from smeg.edges.wireguard.version_check import running_version, version_text
 from smeg.model.tunnels.interface import DIRECT_MARK, InterfaceSpec, InterfaceState, PeerStats, RemovePeer, SetPeer
 from smeg.problems.interfaces import INTERFACE_GONE, INTERFACE_TAKEN, NO_BACKEND, WIREGUARD_IS_ROOT
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 START_SECONDS = 10.0
 POLL_SECONDS = 0.002

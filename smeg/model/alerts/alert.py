@@ -11,9 +11,9 @@ from typing import Literal
 
 from msgspec import Struct, json
 
-from smeg.dns_labels import label, readable
 from smeg.documents.keys import NodeKey
 from smeg.model.alerts.webhook import BodyFormat
+from smeg.util.dns_labels import label, readable
 
 MAX_TEXT_BYTES = 1900
 """Without the last line, which counts the omitted changes. Discord allows 2,000 characters, and ntfy 4,095 bytes."""

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from smeg.dns_labels import is_label, label_or_text
 from smeg.documents.keys import NodeKey
 from smeg.model.alerts.webhook import BodyFormat, WebhookUrl
+from smeg.util.dns_labels import is_label, label_or_text
 
 DEFAULT_DELAY = 180
 """In seconds. It lets most reboots pass."""

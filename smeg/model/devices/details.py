@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from smeg.documents.annex_readers import reads_json
 from smeg.model.devices.files import FileInputs, FileOptions
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 LABEL_PREFIX = "device/"
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from smeg.model.per_mesh_config import entry_for_mesh
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 MAX_COMMANDS = 8
 """The limit for each hook."""

@@ -11,7 +11,7 @@ from typing import Literal
 from msgspec import Struct
 
 from smeg.model.tunnels.interface import DIRECT_MARK
-from smeg.prefixes import Network as Network
+from smeg.util.prefixes import Network as Network
 
 Address = IPv4Address | IPv6Address
 RouteKind = Literal["unicast", "local", "unreachable"]

@@ -6,7 +6,7 @@ from enum import Enum
 
 
 class InitialSync(Enum):
-    """`smeg/membership/state_transfer.py` makes the transitions."""
+    """`actors/membership/state_transfer.py` makes the transitions."""
 
     UNDER_WAY = "under-way"
     INTERRUPTED = "interrupted"

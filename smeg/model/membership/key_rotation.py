@@ -8,7 +8,7 @@ from __future__ import annotations
 import msgspec
 from msgspec import Struct
 
-from smeg.argument_limits import MAX_OVERLAP
+from smeg.commands.argument_limits import MAX_OVERLAP
 from smeg.documents.annex_readers import reads_json
 from smeg.documents.certificates import FormerKey
 from smeg.documents.exchange_proofs import PROOF_BYTES, is_valid_proof

@@ -19,11 +19,11 @@ from difflib import get_close_matches
 from typing import Generic, NamedTuple, TypeVar
 
 from smeg.commands.values import SHORT_ID_LENGTH
-from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import id_prefix_matcher, lowest_key_with_id, node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
+from smeg.util.dns_labels import label_or_text
 
 MIN_ID_PREFIX = 4
 """The length from which an id prefix competes with names. Shorter names match many ids by chance."""

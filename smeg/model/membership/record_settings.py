@@ -11,8 +11,8 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_dialable, is_private
 from smeg.documents.profile import Service
 from smeg.documents.records import OwnRecord
-from smeg.gossip_versions import VERSION
 from smeg.model.membership.role_reasons import CHOSEN, METERED
+from smeg.wire.versions import VERSION
 
 
 class RoleSetting(StrEnum):
@@ -53,7 +53,7 @@ class MeshSettings(Struct, frozen=True):
 
     def own_record(self, allowed: Role, port: int) -> OwnRecord:
         """Build the record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard
-        listens on `port`. `smeg/local/connectivity/own_role.py` adds the results of reachability tests (dial-back)."""
+        listens on `port`. `actors/mesh/connectivity/own_role.py` adds the results of reachability tests (dial-back)."""
         if self.role is RoleSetting.METERED:
             return OwnRecord(self.name, keepalive=self.keepalive, protocol=self.protocol, client=METERED)
         if allowed is Role.CLIENT:

@@ -2,7 +2,7 @@
 
 A hop names the mesh that its bridge crosses. Its signature covers that mesh, the mesh into which the bridge advertises,
 and all earlier hops. So a node that forwards a route can neither omit a bridge nor replay the route in another mesh. A
-bridge must be a member of the mesh that it claims to cross, which `smeg.routing.foreign_members` proves to outsiders.
+bridge must be a member of the mesh that it claims to cross, which `actors.routing_table.foreign_members` proves to outsiders.
 
 For load balancing (`load_balancing.py`), a prefix is split into 32 *parts* (hash buckets), and each route has a bit
 mask of the parts that it serves. A node's *position* in a mesh is the part that contains its address. In all functions,
@@ -25,7 +25,7 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import KEY_BYTES, SIGNATURE_BYTES, NodeKey, Secret, base32, sign, verify
 from smeg.errors import RemoteError
 from smeg.model.routes.load_balancing import ALL_PARTS, DEFAULT_ROUTE, MAX_WEIGHT, PARTS
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 MAX_HOPS = 16
 _HOP = struct.Struct(f">{MESH_ID_BYTES}s{KEY_BYTES}sBBBI")

@@ -1,6 +1,6 @@
 """Serialises the address that a subnet router has on the LAN of each of its subnets, as the annex `LABEL`.
 
-The routers of one subnet probe each other there (`smeg/host/lan_monitor.py`). IPv4 subnets are IPv4-mapped prefixes.
+The routers of one subnet probe each other there (`actors/host/lan_monitor.py`). IPv4 subnets are IPv4-mapped prefixes.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ from ipaddress import IPv6Address, IPv6Network
 from math import log
 from typing import TYPE_CHECKING
 
-from smeg.prefixes import prefix as make_prefix
+from smeg.util.prefixes import prefix as make_prefix
 
 if TYPE_CHECKING:
     # Only for types: the command line reads the configuration's defaults, and should not wait for cryptography to load.

@@ -24,7 +24,7 @@ from smeg.model.membership.annex_table import Annexes, annexes_with_label
 from smeg.model.membership.members import Members
 from smeg.model.routes.advertised_routes import may_advertise
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
-from smeg.text_decoding import short_line
+from smeg.util.text_decoding import short_line
 
 LABEL = "withheld"
 MAX_OFFERS = 48

@@ -18,8 +18,8 @@ from ipaddress import IPv4Address
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
-from smeg.domains import DEFAULT_ZONE, domain, external_domain, is_within, outermost, with_parents
 from smeg.errors import LocalError
+from smeg.util.domains import DEFAULT_ZONE, domain, external_domain, is_within, outermost, with_parents
 
 MAX_NAMES = 1000
 MAX_INSIDE_LENGTH = 127

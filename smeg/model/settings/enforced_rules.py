@@ -17,7 +17,7 @@ from smeg.model.membership.annex_table import Annexes
 from smeg.model.tracked_map import changed_keys
 from smeg.problems.host import ACL_FAILED_CLOSED, ACL_FAILED_OPEN, ACL_OUTDATED
 from smeg.problems.nftables import nft_remedy
-from smeg.text_decoding import short_line
+from smeg.util.text_decoding import short_line
 
 SETTING = "rules"
 """The name of the setting with the rules that admins have signed: see `smeg.documents.signed_settings`."""

@@ -9,7 +9,7 @@
    signed by 1.2.0, without version vectors, the highest number wins, as it did when they were signed.
 
 The result depends only on the documents and a `SettingsClock`. Clocks differ, so an admin's daemon signs a *verdict* on
-whether a change was dated in the future or a trial has ended (`smeg.local.admin.setting_copies`). It overrides clocks.
+whether a change was dated in the future or a trial has ended (`actors.mesh.admin.setting_copies`). It overrides clocks.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from smeg.documents.signed_settings import Setting, complete_versions
 from smeg.documents.version_vectors import ChangeId, SettingChange, has_seen
 from smeg.model.settings.rules_value import summary as value_summary
 from smeg.model.settings.setting_versions import Version, join_vector, read_versions
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 _T = TypeVar("_T")
 _MAX_REUSED_BYTES = 1024
@@ -34,7 +34,7 @@ NamedChange = tuple[str, ChangeId]  # The name of a setting, and one of its chan
 
 
 class SettingsClock(Struct, frozen=True):
-    """The inputs of the merge that depend on this host's clock, from `smeg.membership.setting_timers`."""
+    """The inputs of the merge that depend on this host's clock, from `actors.membership.setting_timers`."""
 
     expired_trials: frozenset[NamedChange] = frozenset()
     in_future: frozenset[NamedChange] = frozenset()

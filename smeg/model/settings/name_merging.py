@@ -18,14 +18,14 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta, Struct
 
-from smeg.dns_labels import label
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.documents.version_vectors import ChangeId, has_seen
 from smeg.model.settings.dns_records import DnsRecord, DnsRecords, SplitDnsOptions, SubnetHost, checked_key
 from smeg.model.settings.merged_state import ChangeVersion
-from smeg.replacing import replace
-from smeg.untrusted_json import parse_json
+from smeg.util.dns_labels import label
+from smeg.util.replacing import replace
+from smeg.util.untrusted_json import parse_json
 
 SETTING = "names"
 MAX_REMOVED = 256

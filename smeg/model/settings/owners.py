@@ -14,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
-from smeg.dns_labels import is_label, label_or_text
 from smeg.errors import LocalError
+from smeg.util.dns_labels import is_label, label_or_text
 
 NAMED = "user--"
 SIGNED_IN = "sso--"

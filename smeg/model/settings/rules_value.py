@@ -1,6 +1,6 @@
 """Extracts from a signed version of the access rules (ACL) what the merge needs: a content hash and the trial deadline.
 
-A *trial* is a change that rolls back unless it is confirmed. `smeg.rules.signed_rules` writes and parses the value.
+A *trial* is a change that rolls back unless it is confirmed. `smeg.acl.signed_rules` writes and parses the value.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from smeg.documents.signed_settings import Setting
 from smeg.model.settings.enforced_rules import SETTING
-from smeg.untrusted_json import parse_json
+from smeg.util.untrusted_json import parse_json
 
 MAX_UNPACKED = 2 * 1024 * 1024
 """The limit for a decompressed value, in bytes: eight times the longest rules text."""

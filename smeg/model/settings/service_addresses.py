@@ -18,13 +18,13 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta, Struct
 
-from smeg.dns_labels import label
 from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.documents.version_vectors import ChangeId
 from smeg.model.settings.dns_records import MAX_PORT, DnsRecord, SubnetHost
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.model.settings.name_merging import MAX_UNPACKED, MergedNames
-from smeg.untrusted_json import parse_json
+from smeg.util.dns_labels import label
+from smeg.util.untrusted_json import parse_json
 
 SETTING = "service-addresses"
 MAX_PROVIDERS: Final = 16

@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterator, Sequence
 
 from msgspec import Struct
 
-from smeg.clock_check import utc_text
 from smeg.documents.certificates import ALL_PREFIXES
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.limits import Limit, read_limit
@@ -24,6 +23,7 @@ from smeg.model.settings import limits, service_addresses, split_dns_options, ta
 from smeg.model.settings.dns_records import DNS_PORT, SplitDnsOptions, SubnetHost
 from smeg.model.settings.name_merging import RecordWrite, unpack
 from smeg.model.settings.tag_merging import signed_tags
+from smeg.problems.clock_check import utc_text
 
 MemberName = Callable[[NodeKey], str]
 """Returns the name of a node, or its id if the name is not known."""

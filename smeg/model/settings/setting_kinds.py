@@ -1,10 +1,10 @@
 """Declares the kinds of mesh-wide settings that admins sign, each with its merge policy.
 
-A new kind needs three things (for an example, see `addressing/ipv4.py` and `smeg/local/admin/ipv4_setting.py`):
+A new kind needs three things (for an example, see `addressing/ipv4.py` and `actors/mesh/admin/ipv4_setting.py`):
 
 1. A module with the name of the setting, and a function that reads its value. Each actor that gets `FactsChanged` finds
    the winning version in `facts.settings.merged_state(NAME).setting`.
-2. A row in `KINDS`. To detect that the database has lost it, also list it in `smeg/membership/recovery.py`.
+2. A row in `KINDS`. To detect that the database has lost it, also list it in `actors/membership/recovery.py`.
 3. A command that signs it with `context.setting_signer.sign_change`.
 
 Members store and forward a setting that they do not know.

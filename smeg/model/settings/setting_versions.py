@@ -48,7 +48,7 @@ from smeg.documents.signed_settings import Setting
 from smeg.documents.signing import parse
 from smeg.documents.version_vectors import ChangeId, SettingChange, VersionVector
 from smeg.model.settings.rules_value import summary
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 class Version(Struct, frozen=True):

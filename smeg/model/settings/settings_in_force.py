@@ -22,7 +22,7 @@ from smeg.model.settings.dns_records import DnsRecords
 from smeg.model.settings.merged_state import MergedState, SettingsClock, merge_settings, merged_state_of
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.model.storage.manifest import Loss
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 class SettingsInForce(Struct, frozen=True, eq=False, dict=True):

@@ -16,15 +16,15 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta, Struct
 
-from smeg.dns_labels import label
 from smeg.documents.version_vectors import has_seen
 from smeg.model.settings import name_merging
 from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsServer, SplitDnsOptions, checked_key
 from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.model.settings.name_merging import MergedNames, OptionsByWrite, PackedTarget, packed_target, read_target
 from smeg.model.settings.setting_versions import vector_of
-from smeg.replacing import replace
-from smeg.untrusted_json import parse_json
+from smeg.util.dns_labels import label
+from smeg.util.replacing import replace
+from smeg.util.untrusted_json import parse_json
 
 SETTING = "forwardings"
 _Port = Annotated[int, Meta(ge=1, le=MAX_PORT)]

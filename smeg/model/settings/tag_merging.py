@@ -20,7 +20,7 @@ from msgspec import Struct
 from smeg.documents.keys import base32
 from smeg.documents.version_vectors import ChangeId, SettingChange, has_seen
 from smeg.model.settings.merged_state import ChangeVersion
-from smeg.untrusted_json import parse_json
+from smeg.util.untrusted_json import parse_json
 
 MAX_TOMBSTONES = 64
 _INVITATION: ChangeId = (b"", 0)

@@ -19,7 +19,6 @@ from typing import Any
 
 import msgspec
 
-from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label, label_or_text
 from smeg.documents.addresses import key_text, node_id
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import KEY_BYTES, NodeKey, base32
@@ -31,7 +30,8 @@ from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.settings import owners
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.tag_merging import MergedTags, merge, read_tags, write_tags
-from smeg.untrusted_json import parse_json
+from smeg.util.dns_labels import LABEL_RULE, did_you_mean, is_label, label_or_text
+from smeg.util.untrusted_json import parse_json
 
 PREFIX = "tags:"
 _DEVICE_PREFIX = PREFIX + "device:"

@@ -1,6 +1,6 @@
 """Defines the manifest of a mesh: the list of admin documents that this node's database must contain.
 
-It is stored outside the database, so it reveals lost documents. `smeg/membership/recovery.py` keeps it up to date.
+It is stored outside the database, so it reveals lost documents. `actors/membership/recovery.py` keeps it up to date.
 """
 
 from __future__ import annotations

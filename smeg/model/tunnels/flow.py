@@ -12,6 +12,12 @@ DEFAULT_SOURCE = ""
 """Stands for the source address that the kernel's routes choose."""
 
 
+MOVE_GRACE = 2.0
+"""Seconds for which the packets of two members are still forwarded after they have agreed on a direct path. Both ends
+need time to change their tunnels. Later packets are dropped, because WireGuard answers to where the last packet came
+from, and so a busy tunnel would never leave the relay."""
+
+
 class Flow(Struct, frozen=True):
     """The data packets of one session, in one direction."""
 

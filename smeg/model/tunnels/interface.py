@@ -1,7 +1,7 @@
 """Defines a WireGuard interface's state, marks and statistics, the operations that change it, and their backends.
 
-An `InterfaceState` is an interface as it is (`Backend.read`) or as it should be (`smeg/interface/desired_state.py`).
-`smeg/interface/operations.py` compares the two, and returns the `Operation`s that lead from one to the other.
+An `InterfaceState` is an interface as it is (`Backend.read`) or as it should be (`smeg/paths/desired_state.py`).
+`smeg/model/tunnels/operations.py` compares the two, and returns the `Operation`s that lead from one to the other.
 """
 
 from __future__ import annotations
@@ -27,8 +27,12 @@ SHARED_MARK = DIRECT_MARK + 3
 """The mark on packets that may take the routes to shared subnets, whatever their source address is."""
 
 
+MIN_MTU = 1280
+"""The smallest MTU that IPv6 allows."""
+
+
 class Table(Enum):
-    """The routing table of a route. The policy routing rules in `smeg/host/ipv6_rules.py` select it."""
+    """The routing table of a route. The policy routing rules in `actors/host/ipv6_rules.py` select it."""
 
     MAIN = "main"
     """For all packets. The longest match counts, also among the host's own routes."""

@@ -23,7 +23,7 @@ def is_by_tcp(endpoint: Endpoint | None) -> bool:
 
 
 class AgreedPath(Enum):
-    """The UDP path on which the two ends have agreed (`smeg/paths/agreements/negotiation.py`)."""
+    """The UDP path on which the two ends have agreed (`actors/paths/negotiation.py`)."""
 
     NOTHING = auto()
     """Packets take the default path, which every node derives from the member list."""

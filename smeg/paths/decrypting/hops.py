@@ -17,7 +17,7 @@ from smeg.documents.records import Member
 from smeg.model.membership.members import Members
 from smeg.paths.hops import Hops
 from smeg.paths.relays import ClientRelays, direct_peers, relays_of
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 
 def with_decrypted_clients(

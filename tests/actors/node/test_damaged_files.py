@@ -10,8 +10,8 @@ import pytest
 
 from actors.node.config_file import ConfigFile
 from actors.node.overrides import run_override, save_overrides
-from actors.runtimes.address import ActorKind
-from actors.store import RETRY_INTERVAL
+from actors.runtime.address import ActorKind
+from actors.store.actor import RETRY_INTERVAL
 from scenarios.simulated.simulation import Host, World
 from smeg.commands.catalogue import find
 from smeg.config.configuration import Config
@@ -21,10 +21,10 @@ from smeg.edges.disk.saved_kill_switch import SavedKillSwitch, save_kill_switch
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.actors.failing import actor_of, actors, fail
 from tests.edges.damages import damage, without_root_access
-from tests.local.worlds import UntracedWorld
+from tests.mesh.worlds import UntracedWorld
 
 TABLE = "table inet smegmesh {\n}\n"
 

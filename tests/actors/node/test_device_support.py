@@ -11,7 +11,7 @@ import pytest
 from actors.node.device_support import DeviceSupport
 from actors.node.environment import ActorForDevices
 from actors.node.optional_actors import _load_exit_dns
-from actors.runtimes.address import ActorKind
+from actors.runtime.address import ActorKind
 from smeg import messages as m
 
 

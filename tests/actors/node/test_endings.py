@@ -10,16 +10,16 @@ import pytest
 
 from actors.daemon import SHUTDOWN_TIMEOUT_SECONDS
 from actors.node.stop_order import STAGES
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.wiring import MESH_ACTORS
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.wiring import MESH_ACTORS
 from scenarios.simulated.fakes import Console
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
-from smeg.core import Message
 from smeg.edges.system.delayed_cleanup import MAX_SHUTDOWN_SECONDS
 from smeg.errors import LocalError, Problem
-from smeg.local.startup import Keys
+from smeg.model.membership.startup import Keys
+from smeg.util.core import Message
 from tests.actors.failing import (
     HB,
     actor_of,
@@ -33,7 +33,7 @@ from tests.actors.failing import (
     two_meshes,
 )
 from tests.helpers.variations import long_cases
-from tests.local.worlds import UntracedWorld
+from tests.mesh.worlds import UntracedWorld
 
 
 @pytest.fixture

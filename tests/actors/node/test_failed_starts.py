@@ -7,13 +7,13 @@ import errno
 import pytest
 
 from actors.node.environment import OptionalActor
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
 from scenarios.simulated.simulation import Host
 from smeg.errors import LocalError
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.actors.failing import actors, codes, row_of
-from tests.local.worlds import UntracedWorld
+from tests.mesh.worlds import UntracedWorld
 
 
 class Reader(Actor):

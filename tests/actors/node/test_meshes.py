@@ -2,9 +2,9 @@
 
 import pytest
 
-from actors.runtimes.address import ActorKind
+from actors.runtime.address import ActorKind
 from smeg.model.membership.key_rotation import PreviousKey
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.actors.failing import actor_of, two_meshes
 
 pytestmark = pytest.mark.slow

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from actors.node.readiness import READY_TIMEOUT, Readiness
-from actors.runtimes.address import ActorKind
-from actors.runtimes.threads import ThreadedRuntime
+from actors.runtime.address import ActorKind
+from actors.runtime.threads import ThreadedRuntime
 from smeg import messages as m
-from smeg.schedule import Schedule
+from smeg.util.schedule import Schedule
 
 ACTORS = [(ActorKind.HOST, ""), (ActorKind.DNS, ""), *((ActorKind.WIREGUARD_DEVICE, mesh) for mesh in "ab")]
 REPORTS = [m.MeshSetUp(mesh, source) for mesh in "ab" for source in ("exit", "dns", "device")]

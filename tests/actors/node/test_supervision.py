@@ -13,20 +13,20 @@ from actors.node.environment import ActorEnvironment, OptionalActor
 from actors.node.meshes import LOAD_RETRY_SECONDS
 from actors.node.node_problems import NodeProblems
 from actors.node.supervision import DAY, STOP_TIMEOUT
-from actors.runtimes.address import ActorKind
-from actors.runtimes.base import Actor
-from actors.runtimes.wiring import MESH_ACTORS
+from actors.runtime.address import ActorKind
+from actors.runtime.base import Actor
+from actors.runtime.wiring import MESH_ACTORS
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
-from smeg.backoff import RESET_AFTER
 from smeg.config.configuration import Config, defaults
-from smeg.core import Message
 from smeg.edges.disk.exit_override import load_exit_override
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.storage.stored_mesh import StoredMesh
-from smeg.replacing import replace
-from smeg.schedule import Schedule
+from smeg.util.backoff import RESET_AFTER
+from smeg.util.core import Message
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 from tests.actors.failing import (
     actor_of,
     actors,
@@ -41,7 +41,7 @@ from tests.actors.failing import (
     two_meshes,
 )
 from tests.helpers.variations import long_cases
-from tests.local.worlds import UntracedWorld
+from tests.mesh.worlds import UntracedWorld
 
 MESH_ACTOR_CASES = [
     ActorKind.MEMBERSHIP,

@@ -11,7 +11,7 @@ import dns.message
 import dns.rcode
 import pytest
 
-from smeg.edges.dns.dns_forwarder import (
+from actors.dns.edges.dns_forwarder import (
     DEMOTION_TIME,
     FAILOVER_DELAY,
     MAX_SERVERS_PER_QUERY,
@@ -19,7 +19,7 @@ from smeg.edges.dns.dns_forwarder import (
     DnsForwarder,
 )
 from smeg.edges.dns.nameservers import Server, libc_servers
-from smeg.schedule import Schedule
+from smeg.util.schedule import Schedule
 from tests.edges.resolvers import Behaviour, Resolver, failing, giving, records, resolver_factory, silent
 from tests.helpers.loopback import fresh_address
 from tests.helpers.nodes import wait_for

@@ -9,9 +9,9 @@ import dns.message
 import dns.rrset
 import pytest
 
+from actors.control.edges import exit_probe
+from smeg.dns.exit_queries import query_for_exit
 from smeg.edges.dns import direct_lookups
-from smeg.edges.underlay import exit_probe
-from smeg.names.exit_queries import query_for_exit
 from tests.edges.resolvers import Behaviour, Resolver, giving, resolver_factory
 
 

@@ -13,10 +13,11 @@ from pathlib import Path
 
 import pytest
 
-from smeg.edges.dns.resolved import CHECK_EVERY, POLL_EVERY, TIMEOUT, ResolvedLinks, is_system_resolver
-from smeg.edges.dns.resolved_fallback import READ_AGAIN_SECONDS, FallbackMonitor
+from actors.dns.edges.resolved import CHECK_EVERY, POLL_EVERY, TIMEOUT, ResolvedLinks
+from actors.dns.edges.resolved_fallback import READ_AGAIN_SECONDS, FallbackMonitor
+from smeg.edges.dns.host_resolver import is_system_resolver
 from smeg.errors import Problem
-from smeg.schedule import Schedule
+from smeg.util.schedule import Schedule
 from tests.edges.dns.busctl import listed, write_busctl
 from tests.helpers.nodes import wait_for
 

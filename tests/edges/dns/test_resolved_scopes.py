@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from smeg.edges.dns.resolved_scopes import UnknownScopesError, read_scopes
-from smeg.names.scopes import scopes_for
+from actors.dns.edges.resolved_scopes import UnknownScopesError, read_scopes
+from actors.dns.scopes import scopes_for
 from tests.edges.dns.busctl import listed, write_busctl
 
 GLOBAL, WORK, EVERYTHING = ("192.0.2.1", 53), ("2001:db8::2", 5353), ("192.0.2.3", 53)

@@ -6,9 +6,10 @@ from time import monotonic
 
 import pytest
 
-from smeg.edges.dns import nameservers, resolved, upstream
-from smeg.edges.dns.upstream import UpstreamReader, is_upstream_known, read_upstream
-from smeg.schedule import Schedule
+from actors.dns.edges import resolved, upstream
+from actors.dns.edges.upstream import UpstreamReader, is_upstream_known, read_upstream
+from smeg.edges.dns import nameservers
+from smeg.util.schedule import Schedule
 
 CACHE, ROUTER, SPARE = "127.0.0.1", "198.51.100.53", "198.51.100.54"
 

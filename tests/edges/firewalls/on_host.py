@@ -13,8 +13,8 @@ from smeg.edges.firewalls.direct_access import DirectAccessCheck
 from smeg.edges.firewalls.nftables import NftablesTable
 from smeg.edges.firewalls.opening import Firewalls
 from smeg.errors import Problem
-from smeg.host.nft_text import chain
 from smeg.model.host_setup.firewall_openings import Opening
+from smeg.model.host_setup.nft_text import chain
 
 
 def check_that_a_failed_listing_is_logged() -> None:

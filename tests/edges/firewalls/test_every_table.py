@@ -26,14 +26,14 @@ exec "$@"
 TABLES = """
 import json, sys
 from pathlib import Path
-from smeg.edges.host_setup.tables import Tables, fallback_filtering
-from smeg.host.rules_filter import open_filter, rules_filter
+from actors.host.edges.tables import Tables, fallback_filtering
+from smeg.acl.nft_table import open_filter, rules_filter
 from smeg.model.settings.enforced_rules import FallbackPolicy
-from smeg.rules.targets import targets
-from smeg.rules.senders import senders
-from smeg.rules.signed_rules import check
+from smeg.acl.targets import targets
+from smeg.acl.senders import senders
+from smeg.acl.signed_rules import check
 from tests.edges.keeper_checks import everything_at_once_is_set_up
-from tests.rules.entities import ENTITIES, MESH, RANGE, key
+from tests.acl.entities import ENTITIES, MESH, RANGE, key
 
 everything_at_once_is_set_up(Path(sys.argv[1]))
 
@@ -54,7 +54,7 @@ import sys
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.model.tunnels.flow import Flow
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 relay = RelayOffload(40000)
 flows = {Flow(Endpoint(host, 5000), 7, Endpoint(host, 5001)) for host in sys.argv[1:]}

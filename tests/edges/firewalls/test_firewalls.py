@@ -11,7 +11,7 @@ import pytest
 from smeg.edges.firewalls.firewall_chains import FilterChain
 from smeg.edges.firewalls.firewall_rules import needed_rules
 from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 from tests.edges.firewalls.on_host import hints_after_opening, open_during_a_reload
 from tests.edges.gateway import DNS_PORT, HOME, OFFICE, SYSTEM, WORK, Gateway, network, opening
 from tests.helpers.child_calls import call_on

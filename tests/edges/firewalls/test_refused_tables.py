@@ -25,10 +25,10 @@ echo "$text" | {nft} "$@"
 """An `nft` that refuses input with the pattern in `REFUSED`."""
 RULES = """
 import os
-from smeg.edges.host_setup.tables import Tables, fallback_filtering
-from smeg.host.rules_filter import open_filter, rules_filter
+from actors.host.edges.tables import Tables, fallback_filtering
+from smeg.acl.nft_table import open_filter, rules_filter
 from smeg.model.settings.enforced_rules import FallbackPolicy
-from smeg.rules.targets import Target
+from smeg.acl.targets import Target
 
 def after_a_refusal(tables):
     os.environ["REFUSED"] = "."
@@ -50,8 +50,8 @@ assert after_a_refusal(Tables()) is FallbackPolicy.EARLIER_RULES, "also for the 
 INTERIM = """
 import os
 from smeg import messages as m
-from smeg.edges.host_setup.acl_tables import AclTables
-from smeg.edges.host_setup.tables import Tables
+from actors.host.edges.acl_tables import AclTables
+from actors.host.edges.tables import Tables
 
 acls = AclTables(Tables())
 acls.update(m.FilterWanted("mesh", "eth0", None))
@@ -65,7 +65,7 @@ import os
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.model.tunnels.flow import Flow
-from smeg.replacing import replace
+from smeg.util.replacing import replace
 
 flows = {Flow(Endpoint("10.77.0.8", 51820), 5, Endpoint("10.77.0.9", 51820), 1452)}
 relay = RelayOffload(7)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from smeg.edges.netlink.host_routes import Coverage, route_coverage
 from smeg.model.host_setup.kernel_routing import ListedRoute
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
-from smeg.routing.probing import FAILURE_THRESHOLD, PROBE_INTERVAL, RECOVERED_AFTER, OfferedNetworks
+from smeg.model.routes.probing import FAILURE_THRESHOLD, PROBE_INTERVAL, RECOVERED_AFTER, OfferedNetworks
 from tests.helpers.builders import QUICK
 
 OFFICE, SITES = IPv6Network("2001:db8:7::/64"), IPv6Network("2001:db8::/32")

@@ -11,7 +11,8 @@ from ipaddress import IPv6Address
 import pytest
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.routers import nat_pmp, port_control, port_mapping, upnp
+from smeg.edges.port_mapping import mappings as port_mapping
+from smeg.edges.port_mapping import nat_pmp, port_control, upnp
 
 ROUTER, OWN, OUTSIDE = "192.0.2.1", "192.0.2.2", "192.88.99.7"
 """The last address is of a retired block, which counts as public."""

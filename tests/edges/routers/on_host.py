@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from smeg.client.codes.code_offering import offer_token, request_port_mapping
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.serving.code_offering import offer_token, request_port_mapping
 
 
 def offer_code(port: int) -> Endpoint | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.routers import port_mapping
+from smeg.edges.port_mapping import mappings as port_mapping
 from smeg.errors import LocalError
 from tests.edges.routers.emulated_router import (
     DESCRIPTION,

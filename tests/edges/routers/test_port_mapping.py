@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from scenarios.real.hosts import World
-from smeg.edges.routers.router import Epoch
+from smeg.edges.port_mapping.router import Epoch
 from tests.daemons.natted import Nat
 from tests.daemons.port_mapping_router import OUTSIDE, PROTOCOLS, OpeningRouter
 from tests.edges.routers.on_host import offer_code
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.slow
 
 CLIENT = """
 import json, sys
-from smeg.edges.routers.port_mapping import PortMappings
+from smeg.edges.port_mapping.mappings import PortMappings
 from smeg.errors import LocalError
 
 mappings = PortMappings(sys.argv[1].encode() * 12)

@@ -9,7 +9,7 @@ from threading import Event, Thread
 
 import pytest
 
-from smeg.edges.routers import upnp
+from smeg.edges.port_mapping import upnp
 from tests.edges.routers.emulated_router import PORT, http
 
 HOST = "127.0.0.1"

@@ -6,9 +6,9 @@ from ipaddress import ip_address
 
 import pytest
 
+from actors.host.edges.neighbour_probes import NeighbourProbes
+from actors.host.lan_monitor import Neighbour
 from smeg.edges.system.daemon_user import User, drop_privileges
-from smeg.edges.underlay.neighbour_probes import NeighbourProbes
-from smeg.host.lan_monitor import Neighbour
 from tests.daemons.lans import plug
 from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world, wait_for

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from actors.gossip.edges.dial_back import DialBackAttempt
 from smeg import messages as m
-from smeg.edges.gossip.dial_back import DialBackAttempt
 from smeg.edges.underlay.pings import ping_once
 from smeg.edges.underlay.traffic_sample import TrafficSample
 from tests.helpers.builders import MadeMesh, NodeStore, secret

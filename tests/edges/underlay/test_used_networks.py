@@ -6,9 +6,9 @@ from ipaddress import IPv4Network
 
 import pytest
 
+from actors.mesh.mesh_creation import create_mesh
 from smeg.documents.keys import new_secret
 from smeg.edges.underlay.used_networks import used_ipv4
-from smeg.local.mesh_creation import create_mesh
 from smeg.model.addressing.ipv4 import derived_network
 from tests.helpers.builders import WALL
 

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.acl.signed_rules import SignedRules, pack, rules_of
 from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import highest_versions, seal_setting
 from smeg.documents.version_vectors import CausalContext, SettingChange, causal_context_as_json, read_causal_context
 from smeg.model.settings.merged_state import MergedState, merged_state_of
-from smeg.rules.signed_rules import SignedRules, pack, rules_of
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh
 
 MESH = MadeMesh("standing")

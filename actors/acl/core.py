@@ -1,0 +1,365 @@
+"""Compiles each mesh's access rules (ACL) into an nftables table. A sans-I/O state machine (`smeg.util.core`).
+
+1. The rules are a mesh setting that an admin has signed. They arrive in `FactsChanged`, and so does a rollback.
+2. `rules_of` unpacks the setting: the YAML text, and the id that each name had when it was signed.
+3. `KnownEntities` lists the members, devices and subnets, and `targets` computes which of their addresses may reach
+   which local ports. This is repeated when the members or their annexes change.
+4. `rules_filter` renders chains and sets. The actor in `actors/host/actor.py` loads them, and replies with `FilterLoaded`.
+5. `RulesEnforced` reports the version or the error to the other members, for `smeg-cli rules status`.
+
+A new interface gets a deny-all table until its rules are known, and its tunnels wait for a table (`TunnelsAllowed`).
+The previous daemon's table stays until the rules replace it. A node that has lost the rules along with its database
+denies everything. A table that is not loaded within `LOAD_SECONDS` counts as failed until it is.
+
+A guest's tunnel waits for a table that was compiled with her as a guest. Other tunnels outlast a failure, so that an
+admin can repair the host. Only a host without nftables gives them up, while its mesh has rules or guests.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from ipaddress import IPv6Address
+from itertools import count
+from math import inf
+from random import Random
+from typing import NamedTuple
+
+from msgspec import Struct, field
+
+from smeg import messages as m
+from smeg.acl.entities import Entity, KnownEntities, Network
+from smeg.acl.in_memory import DryRunRulesTable
+from smeg.acl.named_members import NamedMembers
+from smeg.acl.nft_table import open_filter, rules_filter
+from smeg.acl.senders import Senders, senders
+from smeg.acl.signed_rules import DENY_ALL, SignedRules, rules_of
+from smeg.acl.targets import Targets, targets
+from smeg.documents.addresses import overlay_prefix
+from smeg.documents.keys import NodeKey
+from smeg.errors import Problem
+from smeg.model.addressing.ipv4 import exported_device_network
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings.enforced_rules import (
+    FallbackPolicy,
+    differ_only_in_reports,
+    enforcement_problems,
+    is_nft_missing,
+)
+from smeg.util.core import Message
+from smeg.util.schedule import Schedule, Scheduled
+
+PAUSE_AFTER_UPDATE = 5.0
+"""The pause after an update, as a multiple of its duration. It delays membership changes, but not new rules."""
+MAX_PAUSE = 5.0
+"""In seconds, so that one slow update on a busy host does not keep newcomers out for long."""
+REPORTS_PER_SECOND = 500.0
+"""Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
+LOAD_SECONDS = 20.0
+"""How long to wait for `FilterLoaded`. If `nft` hangs, the Host actor sends it only after several timeouts."""
+LATE_RULES_SECONDS = 5.0
+"""How long a new guest waits if the rules do not limit guests. Anti-entropy may bring her record before newer rules."""
+DryRunTables = Callable[[str], DryRunRulesTable]
+
+
+class _Enforcement(NamedTuple):
+    """The outcome of the last attempt to load the rules."""
+
+    version: int = 0  # 0 if the mesh has no rules, or this node has lost them.
+    error: str = ""
+    fallback: FallbackPolicy = FallbackPolicy.OPEN
+    """The filtering that applies instead, if the rules could not be loaded."""
+
+
+class _CompiledAccess(Struct):
+    """Caches who may reach this node's addresses (`targets`), and what it and its devices may reach (`senders`)."""
+
+    entities: KnownEntities
+    named_members: NamedMembers | None = None
+    inputs: tuple[SignedRules, Sequence[Entity], tuple[Network, ...]] | None = None
+    targets: Targets = ()
+    senders: Senders = field(default_factory=Senders)
+    networks: tuple[Network, ...] = ()
+
+    def update(self, mesh_id: str, facts: MeshFacts, signed: SignedRules, own: NodeKey) -> None:
+        self.entities.update(facts)
+        if self.named_members is None or self.named_members.signed != signed:
+            self.named_members = NamedMembers(signed, own)
+        entities = self.named_members.relevant(self.entities.of_members, self.entities.others)
+        # Devices from `export --static` have an IPv4 network of their own.
+        networks = overlay_prefix(mesh_id), facts.network, exported_device_network(mesh_id)
+        if self.inputs != (signed, entities, networks):
+            self.inputs = signed, entities, networks
+            access = signed.access(entities)
+            self.networks = networks
+            self.targets = targets(access, own, networks)
+            self.senders = senders(access, own, networks)
+
+
+class _Mesh(Struct):
+    """The inputs of one mesh's table, and how far loading and reporting it have got."""
+
+    id: str
+    access: _CompiledAccess
+    facts: MeshFacts
+    started: bool = False
+    has_facts: bool = False
+    interface: str | None = None
+    """None until the interface is ready."""
+    former_interface: str = ""
+    """During a key rotation, the second interface with the old key. The rules apply to its packets, too."""
+    has_tunnels: bool = False
+    guests_since: dict[IPv6Address, float] = field(default_factory=dict)
+    """When this node learned of each guest."""
+    next_guest_at: float | None = None
+    """When the next `LATE_RULES_SECONDS` end."""
+    allowed_guests: frozenset[IPv6Address] | None = None
+    """Those of the last table that was loaded."""
+    is_outdated: bool = True
+    paused_until: float = 0.0
+    last_sent: tuple[object, ...] = ()
+    """The inputs of the last `FilterWanted`, to skip an unchanged table."""
+    loading: tuple[int, float] | None = None
+    """The sequence number and the time of the `FilterWanted` that awaits its `FilterLoaded`."""
+    overdue_at: float | None = None
+    """When the wait for a `FilterLoaded` ends. Further requests do not postpone it."""
+    enforced: _Enforcement = _Enforcement()
+    reported: _Enforcement = _Enforcement()
+    """The value of `enforced` that the other members know."""
+    report_at: float | None = None
+
+    def update_facts(self, facts: MeshFacts, guests: frozenset[IPv6Address], now: float) -> None:
+        if guests != self.guests_since.keys():
+            # The first facts are from the disk or from a state transfer, which begins with the rules.
+            since = now if self.knows_rules else -inf
+            self.guests_since = {guest: self.guests_since.get(guest, since) for guest in guests}
+            self.is_outdated = True
+        before = self.facts
+        self.facts = facts
+        self.has_facts = True
+        if facts.settings is not before.settings:
+            self.is_outdated = True
+            self.paused_until = 0.0
+        same_members = facts.members is before.members and before.is_valid_at(facts.wall)  # Nothing has expired.
+        if not self.is_outdated:  # The members' reports (step 5) do not affect the table.
+            self.is_outdated = not (same_members and differ_only_in_reports(before.annexes, facts.annexes))
+
+    @property
+    def knows_rules(self) -> bool:
+        """Whether the rules have arrived. A joining node gets them together with the records of other members."""
+        return (self.started and self.has_facts) or len(self.facts.members) > 1
+
+    @property
+    def rules(self) -> SignedRules:
+        """The rules to enforce. `text` is None if the mesh has none."""
+        settings = self.facts.settings
+        return DENY_ALL if settings.are_rules_lost else rules_of(settings.rules.setting)
+
+    @property
+    def version(self) -> int:
+        """The version of `rules`. 0 if the mesh has none, or this node has lost them."""
+        settings = self.facts.settings
+        has_version = self.rules.text is not None and not settings.are_rules_lost
+        return settings.rules.setting.version if has_version and settings.rules.setting is not None else 0
+
+    @property
+    def may_have_rules(self) -> bool:
+        return not self.knows_rules or self.rules.text is not None
+
+    @property
+    def needs_nftables(self) -> bool:
+        return self.may_have_rules or bool(self.guests_since)
+
+    @property
+    def problems(self) -> list[Problem]:
+        return enforcement_problems(*self.enforced, must_deny=self.needs_nftables) if self.enforced.error else []
+
+    def take_due_guests(self, now: float) -> frozenset[IPv6Address]:
+        """The guests who may have tunnels under a table for the present facts. Sets `next_guest_at` for the others."""
+        ends = {guest: since + LATE_RULES_SECONDS for guest, since in self.guests_since.items()}
+        waiting = {guest: end for guest, end in ends.items() if now < end}
+        if waiting and self.rules.text is not None and self.rules.access(()).first_rule_for_all() is None:
+            waiting = {}
+        self.next_guest_at = min(waiting.values(), default=None)
+        return frozenset(ends.keys() - waiting.keys())
+
+    def may_have_tunnels(self, failure: _Enforcement) -> bool:
+        """Whether the interface may have tunnels although its table has failed to load."""
+        if is_nft_missing(failure.error):
+            return not self.needs_nftables
+        is_filtered = failure.fallback in (FallbackPolicy.CLOSED, FallbackPolicy.EARLIER_RULES)
+        return self.has_tunnels or is_filtered or not self.may_have_rules
+
+    def allowed_tunnels(self) -> list[Message]:
+        if self.interface is None:
+            return []
+        return [m.TunnelsAllowed(self.id, self.interface, self.has_tunnels, self.allowed_guests)]
+
+    def expect_reply(self, now: float) -> None:
+        if self.overdue_at is None:
+            self.overdue_at = now + LOAD_SECONDS
+
+
+class Rules(Scheduled):
+    """Keeps the table of each mesh up to date, and reports whether it is in force."""
+
+    def __init__(
+        self, own: NodeKey, random: Random, stopwatch: Callable[[], float], dry_run: DryRunTables | None = None
+    ) -> None:
+        """`stopwatch` reads the clock of `now`, to time an update. `dry_run` is for a node without a Host actor."""
+        self._own = own
+        self._random = random
+        self._stopwatch = stopwatch
+        self._dry_run = dry_run
+        self._meshes: dict[str, _Mesh] = {}
+        self._gossip_port = 0
+        self._sequence_numbers = count(1)
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        match message:
+            case m.FactsChanged():
+                self._mesh(message.mesh).update_facts(message.facts, message.members.guests, now)
+            case m.InterfaceReady():
+                mesh = self._mesh(message.mesh)
+                if message.interface != mesh.interface:
+                    mesh.has_tunnels = not message.awaits_firewall
+                    mesh.allowed_guests = None
+                return self._set_interface(mesh, message.interface, message.former_interface, now)
+            case m.MeshStarted():
+                mesh = self._mesh(message.mesh)
+                mesh.started = True
+                mesh.is_outdated = True
+            case m.MeshStopped():
+                stopped = self._meshes.pop(message.mesh, None)
+                if stopped is not None and stopped.interface and self._dry_run is not None:
+                    self._dry_run(stopped.interface).remove()
+            case m.GossipReady():
+                self._gossip_port = message.port
+                for mesh in self._meshes.values():
+                    mesh.is_outdated = True
+            case m.FilterLoaded() if message.mesh in self._meshes:
+                return self._on_loaded(self._meshes[message.mesh], message, now)
+        return []
+
+    def act(self, schedule: Schedule) -> Iterator[Message]:
+        for mesh in self._meshes.values():
+            if schedule.is_due(mesh.next_guest_at):
+                mesh.next_guest_at = None
+                mesh.is_outdated = True
+            if mesh.is_outdated and mesh.interface and mesh.knows_rules and schedule.is_due(mesh.paused_until):
+                yield from self._update(mesh, mesh.interface, schedule.now)
+                schedule.wake_at(mesh.next_guest_at)
+            if schedule.is_due(mesh.overdue_at):
+                mesh.overdue_at = None
+                yield from self._on_overdue(mesh, schedule.now)
+            if schedule.is_due(mesh.report_at):
+                mesh.report_at = None
+                mesh.reported = mesh.enforced
+                version, error, fallback = mesh.enforced
+                yield m.RulesEnforced(mesh.id, version, error, has_tunnels=fallback is not FallbackPolicy.NO_TUNNELS)
+
+    def problems_by_mesh(self) -> dict[str, list[Problem]]:
+        return {mesh.id: mesh.problems for mesh in self._meshes.values()}
+
+    def _mesh(self, mesh_id: str) -> _Mesh:
+        if mesh_id not in self._meshes:
+            access = _CompiledAccess(KnownEntities(mesh_id))
+            self._meshes[mesh_id] = _Mesh(mesh_id, access, MeshFacts.without_documents(mesh_id))
+        return self._meshes[mesh_id]
+
+    def _set_interface(self, mesh: _Mesh, interface: str, former_interface: str, now: float) -> list[Message]:
+        """Record the mesh's interface. If it is new, deny all connections on it until the rules are known."""
+        is_new = mesh.interface != interface
+        mesh.interface = interface
+        mesh.former_interface = former_interface
+        mesh.is_outdated = True
+        mesh.paused_until = 0.0
+        if not is_new or not mesh.may_have_rules:
+            return []
+        if self._dry_run is None:
+            mesh.expect_reply(now)
+            return [m.FilterWanted(mesh.id, interface, filter=None, former_interface=former_interface)]  # Deny all.
+        self._dry_run(interface).block_if_missing()
+        return []
+
+    def _update(self, mesh: _Mesh, interface: str, now: float) -> Iterator[Message]:
+        """Compile the rules (step 3), and ask for the table to be loaded if it has changed (step 4)."""
+        mesh.is_outdated = False
+        signed = mesh.rules
+        version = mesh.version
+        access = mesh.access
+        has_rules = signed.text is not None
+        if has_rules:
+            access.update(mesh.id, mesh.facts, signed, self._own)
+        allowed = access.targets if has_rules else None  # A mesh without rules allows everything.
+        guests = mesh.take_due_guests(now)
+
+        ended = self._stopwatch()
+        mesh.paused_until = ended + min(PAUSE_AFTER_UPDATE * (ended - now), MAX_PAUSE)
+        if self._dry_run is not None:
+            self._dry_run(interface).enforce(allowed)
+            self._set_enforced(mesh, _Enforcement(version), now)
+            mesh.allowed_guests = guests
+            yield from mesh.allowed_tunnels()
+            return
+
+        former = mesh.former_interface
+        inputs = interface, former, version, allowed, self._gossip_port, access.networks, access.senders
+        if (inputs, guests, mesh.needs_nftables) == mesh.last_sent:
+            return
+        if allowed is None:
+            wanted = open_filter(interface, former)
+        else:
+            wanted = rules_filter(interface, allowed, self._gossip_port, former, access.networks, access.senders)
+
+        number = next(self._sequence_numbers)
+        mesh.last_sent = inputs, guests, mesh.needs_nftables
+        mesh.loading = (number, now)
+        mesh.expect_reply(now)
+        yield m.FilterWanted(mesh.id, interface, wanted, number, version, former, guests)
+
+    def _on_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> list[Message]:
+        if mesh.loading is not None:
+            awaited_number, requested_at = mesh.loading
+            if loaded.number == awaited_number:
+                if mesh.paused_until:  # Unless new rules have cancelled the pause, it covers the time of loading, too.
+                    mesh.paused_until = now + min(PAUSE_AFTER_UPDATE * (now - requested_at), MAX_PAUSE)
+                mesh.loading = None
+        mesh.overdue_at = None if mesh.loading is None else now + LOAD_SECONDS
+
+        is_interim = loaded.number == 0  # The deny-all table of `_set_interface` has no sequence number.
+        if loaded.error:
+            if is_interim and is_nft_missing(loaded.error):
+                return []  # Whether a host needs `nft` at all is decided when its rules are known.
+            return self._on_failed(mesh, _Enforcement(loaded.version, loaded.error, loaded.fallback), now)
+
+        if not is_interim or mesh.enforced.error:
+            self._set_enforced(mesh, _Enforcement(loaded.version), now)
+        mesh.has_tunnels = True
+        if loaded.guests is not None:
+            mesh.allowed_guests = loaded.guests
+        return mesh.allowed_tunnels()
+
+    def _on_overdue(self, mesh: _Mesh, now: float) -> list[Message]:
+        """Count a table that has not loaded in time as failed. The error of an earlier attempt stays: it says more."""
+        before = mesh.enforced
+        if not mesh.has_tunnels:
+            fallback = FallbackPolicy.UNKNOWN
+        elif before.error:
+            fallback = before.fallback
+        else:
+            fallback = FallbackPolicy.EARLIER_RULES if before.version else FallbackPolicy.UNKNOWN
+        error = before.error or f"the attempt did not finish within {LOAD_SECONDS:g} s"
+        return self._on_failed(mesh, _Enforcement(mesh.version, error, fallback), now)
+
+    def _on_failed(self, mesh: _Mesh, failure: _Enforcement, now: float) -> list[Message]:
+        mesh.has_tunnels = mesh.may_have_tunnels(failure)
+        if not mesh.has_tunnels:
+            failure = failure._replace(fallback=FallbackPolicy.NO_TUNNELS)
+        self._set_enforced(mesh, failure, now)
+        return mesh.allowed_tunnels()
+
+    def _set_enforced(self, mesh: _Mesh, enforced: _Enforcement, now: float) -> None:
+        mesh.enforced = enforced
+        if enforced != mesh.reported and mesh.report_at is None:
+            max_delay = len(mesh.facts.members) / REPORTS_PER_SECOND
+            mesh.report_at = now + self._random.uniform(0, max_delay)

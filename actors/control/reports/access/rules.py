@@ -1,0 +1,352 @@
+"""Reports on a mesh's access rules (ACL): their text, who enforces them, a proposal's effect, and `why` verdicts.
+
+The keys of the responses are released JSON fields (`smeg/commands/rules.py`). Those that mislead have a comment.
+Rules apply to entities: members, devices and networks. Signing binds each name in them to the node that has it then.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import cached_property, reduce
+from operator import or_
+
+from actors.control.reports.access.connection_check import ConnectionCheck, find_hosts
+from actors.control.reports.shared.mesh_view import MeshView
+from actors.control.reports.status.unsupported_members import unsupported_effect
+from smeg.acl.absent_hosts import expired_hosts, with_absent_hosts
+from smeg.acl.access import Access, indexes
+from smeg.acl.differences import Change, differences, format_names, guest_gains
+from smeg.acl.entities import Entity, Kind, known_entities
+from smeg.acl.guests import NON_GUESTS, unsupported_lockout
+from smeg.acl.lockout import Incoming, would_block
+from smeg.acl.name_lookup import Diagnostics
+from smeg.acl.parser import INTERNET, read
+from smeg.acl.rebinding import stale_names
+from smeg.acl.signed_rules import DENY_ALL, NO_RULES, SignedRules, check_proposal, rules_of
+from smeg.acl.users import owner_ids
+from smeg.acl.version_check import base_version_conflict
+from smeg.commands.rules import (
+    Allowed,
+    BindingOptions,
+    CheckedRules,
+    EnforcingMember,
+    LostRules,
+    RulesChange,
+    RulesInForce,
+    RulesMistake,
+)
+from smeg.crdt.admins import is_founder
+from smeg.crdt.inventory import State
+from smeg.documents.addresses import node_id
+from smeg.documents.certificates import AdminCertificate
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.errors import LocalError
+from smeg.model.settings.enforced_rules import read_report
+from smeg.model.settings.merged_state import ChangeVersion
+from smeg.model.settings.owners import is_called
+from smeg.util.dns_labels import label_or_text
+from smeg.util.wording import with_admin_names
+from smeg.wire.versions import is_unsupported
+
+_MAX_PAIRS = 100
+_SPOOFING_REASONS = {
+    Kind.DEVICE: "a device's peer can spoof its address",
+    Kind.NETWORK: "a subnet router can spoof the addresses of its subnet",
+    Kind.OUTSIDE: "any bridge between the meshes can spoof its address",  # A source in another mesh.
+    Kind.MEMBER: "a relay decrypts such packets, because it lacks NET_RAW",
+}
+"""Why each kind of source may be spoofed. A relay needs the capability NET_RAW to forward without decrypting."""
+
+
+class RulesReport:
+    """Answers questions about the access rules of one mesh, at one point in time."""
+
+    def __init__(self, view: MeshView, meshes: Mapping[str, str], wall: int) -> None:
+        """`meshes` maps the ids of this node's meshes to their names. `wall` is Unix time."""
+        self._view = view
+        self._meshes = meshes
+        self._wall = wall
+        self._merged_state = view.facts.settings.rules  # The outcome of merging all admins' concurrent versions.
+        self._current = self._merged_state.setting
+
+    @cached_property
+    def _entities(self) -> tuple[Entity, ...]:
+        return known_entities(self._view.facts.at(self._wall))
+
+    def show(self) -> RulesInForce:
+        """The rules in force, the concurrent versions that lost to them (`lost`), and which members enforce them."""
+        signed = rules_of(self._current)
+        current = self._current
+        entities = self._entities
+        expired = expired_hosts(self._view.inventory(self._wall))
+        lost = [self._lost_rules(each) for each in self._merged_state.lost]
+        # The rules in force may be a re-signed copy. Show who made the original, and when, if its time is known.
+        winner = self._merged_state.winner
+        original = winner.change if winner is not None and winner.change.at else current
+        return {
+            "mesh": self._view.reference,
+            "version": current.version if current is not None else 0,
+            "highest": self._merged_state.highest_number,
+            "text": signed.numbered(current.version).as_written if current is not None else None,
+            "signed": original.at if original is not None else None,
+            "by": self._signer(original.by) if original is not None else "",
+            "trial_until": signed.until or None,  # When unconfirmed rules roll back.
+            "members": self._enforcement_rows(signed),
+            "phones": sum(entity.kind is Kind.DEVICE for entity in entities),  # All devices, not only phones.
+            "unproven": list(self._spoofing_warnings(signed.access(entities))) if signed.text is not None else [],
+            "gone": stale_names(signed, (*entities, *expired)),  # Names that are bound to former members.
+            "lost_by": [each["by"] for each in lost],
+            "lost": lost,
+            "owner_ids": owner_ids(signed.names),
+        }
+
+    def _spoofing_warnings(self, access: Access) -> Iterator[str]:
+        """A sentence for each kind of allowed source that others could spoof. A member's `via` is its own key."""
+        allowed = reduce(or_, (rule.sources for rule in access.resolved), 0)  # A bit set of entities.
+        decrypted = self._view.relays.decrypted_members()
+        sources = (access.entities[index] for index in indexes(allowed))
+        spoofable = [each for each in sources if each.kind is not Kind.MEMBER or each.via & decrypted]
+        for kind, reason in _SPOOFING_REASONS.items():
+            found = [each for each in spoofable if each.kind is kind]
+            if found:
+                yield f"the source address does not prove that a packet is from {format_names(found, 'or')}: {reason}"
+
+    def _lost_rules(self, lost: ChangeVersion) -> LostRules:
+        change = lost.change
+        text = rules_of(lost.setting).numbered(change.number).as_written
+        return {"version": change.number, "by": self._signer(change.by), "signed": change.at or None, "text": text}
+
+    def _signer(self, certificate: bytes) -> str:
+        """The name of the admin whose certificate has this hash. Empty if the certificate is unknown."""
+        snapshot = self._view.snapshot
+        issuer = snapshot.authority.issuers.get(certificate) if snapshot is not None else None
+        if not isinstance(issuer, AdminCertificate):
+            return ""
+        if issuer.key in self._view.table:
+            return self._view.display_name(NodeKey(issuer.key))
+        founders = [each.record.name for each in self._view.table.values() if is_founder(each.certified, issuer)]
+        return founders[0] if len(founders) == 1 else "an admin"
+
+    def _enforcement_rows(self, signed: SignedRules) -> list[EnforcingMember]:
+        return [self._enforcement_row(key, signed) for key in self._view.table]
+
+    def _enforcement_row(self, key: NodeKey, signed: SignedRules) -> EnforcingMember:
+        """Whether a member enforces the newest rules."""
+        member = self._view.table[key]
+        current = self._current
+        version, problem = read_report(self._view.facts.annexes.get(key, {}))
+        if is_unsupported(member.record.protocol):
+            problem = f"its version from before 1.9.0 {unsupported_effect(signed)}; upgrade it"
+
+        wanted_version = current.version if current is not None and current.value else 0  # 0 means no rules.
+        is_ahead = version > self._merged_state.highest_number  # It has rules that this node has yet to receive.
+        liveness = self._view.state_of(key)
+        if problem:
+            state = "cannot"
+        elif not wanted_version or version == wanted_version or is_ahead:
+            state = "enforced"
+        elif liveness in ("alive", "unknown"):
+            state = "not yet"
+        else:
+            state = "off"  # The member is offline.
+        return {
+            **self._view.node_reference(key),
+            "alive": liveness == "alive",
+            "state": state,
+            "version": version,
+            "problem": problem,
+        }
+
+    def check(
+        self, text: str, connection: Incoming | None = None, options: BindingOptions | None = None
+    ) -> CheckedRules:
+        """Validate proposed rules, and diff their effect. `connection` is the user's ssh session, to detect lockout."""
+        options = options or {}
+        current = rules_of(self._current).with_bindings(options.get("bindings", {}))
+        former = map(node_id, self._view.former_members.nodes())
+        entities = with_absent_hosts(self._entities, self._view.inventory(self._wall), text, current)
+        checked = check_proposal(text, entities, self._meshes, current, former, options.get("keep_bindings", False))
+        proposed = checked.signed
+        if checked.mistakes:
+            result = self._without_effect(proposed)
+        else:
+            result = self._effect(proposed, entities, connection)
+            result["outdated"] = base_version_conflict(self._merged_state, read(text).rules.version)
+
+        mistakes = list(checked.mistakes)
+        # A member whose state is still unknown after a start may be running.
+        running = (member for member, state in self._view.member_states() if state in ("alive", "unknown"))
+        if proposed.uses_non_guests and (lockout := unsupported_lockout(running)):
+            line = read(text).rules.lines[NON_GUESTS]
+            mistakes.append((line, f"{lockout.message}; {lockout.hint}"))
+        result["mistakes"] = _mistake_rows(sorted(mistakes))
+        result["warnings"] = _mistake_rows(sorted([*checked.warnings, *self._absence_warnings(proposed)]))
+        result["moved"] = list(checked.rebound)
+        return result
+
+    def preview_removal(self, connection: Incoming | None = None) -> CheckedRules:
+        return self._effect(NO_RULES, self._entities, connection)
+
+    def preview_rollback(self, connection: Incoming | None = None) -> CheckedRules:
+        """The effect of ending the trial of the rules. Raises `LocalError` if there is none."""
+        if not rules_of(self._current).until:
+            raise LocalError("no-trial", "the rules are not on trial", "see `smeg-cli rules status`")
+        return self._effect(rules_of(self._merged_state.without_trials().setting), self._entities, connection)
+
+    def _effect(self, proposed: SignedRules, entities: Sequence[Entity], connection: Incoming | None) -> CheckedRules:
+        # A node whose database has lost the rules denies all connections.
+        enforced = DENY_ALL if self._view.facts.settings.are_rules_lost else rules_of(self._current)
+        result = self._without_effect(proposed)
+        result["blocks_everything"] = proposed.rules is not None and not proposed.rules.allow
+        result["changes"] = _change_rows(differences(enforced, proposed, entities))
+        result["guest_changes"] = _change_rows(guest_gains(enforced, proposed, entities))
+        if connection and self._view.own:
+            result["ends_connection"] = would_block(connection, self._view.own, enforced, proposed, self._entities)
+        return result
+
+    def _without_effect(self, proposed: SignedRules) -> CheckedRules:
+        """The answer for rules that change nothing, and about whose text there is nothing to say."""
+        members = self._enforcement_rows(proposed) if proposed.text is not None else []
+        return {
+            "outdated": None,
+            "mistakes": [],
+            "warnings": [],
+            "blocks_everything": False,
+            "moved": [],
+            "changes": [],
+            "unable": [row for row in members if row["state"] == "cannot"],
+            "ends_connection": False,
+            "guest_changes": [],
+            "older": [],
+            "replaces_non_guests": rules_of(self._current).uses_non_guests,
+        }
+
+    def _absence_warnings(self, proposed: SignedRules) -> Diagnostics:
+        lines = proposed.rules.lines if proposed.rules is not None else {}
+        absent = (name for name in stale_names(proposed, self._entities) if proposed.names[name] and name in lines)
+        return [(lines[name], f"{name}: has expired or is absent; its rules apply when it is back") for name in absent]
+
+    def why(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> Allowed:
+        """Whether the rules allow a connection, and by which rule. See `ConnectionCheck.answer`."""
+        signed = rules_of(self._current)
+        meshes = {self._view.id: self._view.name, **self._meshes}
+        sources = self._machines_of(source)
+        destinations = self._machines_of(destination)
+        if len(sources) * len(destinations) > _MAX_PAIRS:
+            raise LocalError("ambiguous-node", f"these are more than {_MAX_PAIRS} connections", "name one machine")
+
+        members, expired = self._expired(*sources, *destinations)
+        check = ConnectionCheck(
+            signed,
+            (*members, *self._entities),
+            self._view.id,
+            meshes,
+            self._view.pruned,
+            expired,
+            self._view.facts.annexes,
+            self._view.facts.settings.service_addresses.values(),
+        )
+        version = self._current.version if self._current is not None and signed.text is not None else 0
+        verdicts = [check.answer(one, other, port, resolve) for one in sources for other in destinations]
+        for each in verdicts:
+            each["notes"] = [with_admin_names(note, self._view.admin_names) for note in each["notes"]]
+
+        first = min(verdicts, key=lambda each: each["allowed"])  # The first denial, if there is one.
+        names_a_person = sources != [source] or destinations != [destination]
+        return {"mesh": self._view.name, **first, "version": version, "machines": verdicts if names_a_person else []}
+
+    def _machines_of(self, text: str) -> list[str]:
+        """For `user:NAME`, the ids of the machines of the person whom the rules would mean. Otherwise the text."""
+        kind, _, name = text.strip().partition(":")
+        if kind.lower() != "user":
+            return [text]
+
+        name = label_or_text(name)
+        inventory = self._view.inventory(self._wall)
+        bound = rules_of(self._current).names.get(f"user:{name}") or (name,)
+        listed = (each for each in inventory.machines if each.state in (State.PRESENT, State.EXPIRED))
+        owned = []
+        ids = set()
+        for entry in listed:
+            owners = inventory.owners_in(inventory.tags_of(entry))
+            meant = {owner.id for owner in owners if is_called(owner, bound[0])}
+            if meant:
+                owned.append(entry)
+                ids |= meant
+
+        if len(ids) > 1:
+            hint = f"give user:{' or user:'.join(sorted(ids))}"
+            raise LocalError("ambiguous-owner", f"several people are called {name}", hint)
+        if not owned:
+            return [text]
+        owned.sort(key=lambda machine: machine.name)
+        return [machine.id for machine in owned]
+
+    def _expired(self, *names: str) -> tuple[list[Entity], frozenset[str]]:
+        """The expired members that these names mean, and the ids of these and of all expired devices."""
+        facts = self._view.facts.at(self._wall)
+        members: list[Entity] = []
+        if self._view.past_end:
+            hosts = expired_hosts(self._view.inventory(self._wall))
+            for name in dict.fromkeys(names):
+                if not find_hosts(self._entities, name):
+                    members += find_hosts(hosts, name)
+
+        ids = {member.id for member in members}
+        for _, device in facts.devices.values():
+            if facts.settings.limit_of_device(device).has_ended(self._wall):
+                ids.add(wireguard_text(device.wireguard))
+        return members, frozenset(ids)
+
+    def address_of(self, name: str) -> str:
+        """The address of a member or a device. Empty unless exactly one has this name."""
+        found = find_hosts(self._entities, name)
+        return str(found[0].networks[0].network_address) if len(found) == 1 else ""
+
+
+def verdicts_of_meshes(
+    reports: Mapping[str, RulesReport], source: str, destination: str, port: str, resolve: Callable[[str], str]
+) -> dict[str, Allowed]:
+    """The verdict of each mesh that knows both ends. The result and `reports` are by mesh id. Meshes that the source is
+    not in know it only by its address, and come last. Without a verdict, raises the most specific `LocalError`."""
+    addresses = [address for report in reports.values() if (address := report.address_of(source))]
+    by_name: dict[str, Allowed] = {}
+    by_address: dict[str, Allowed] = {}
+    failure = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
+    for mesh, report in reports.items():
+        try:
+            by_name[mesh] = report.why(source, destination, port, resolve)
+        except LocalError as error:
+            if failure.problem.code in ("no-mesh", "unknown-node"):
+                failure = error
+            if addresses and len(reports) > 1:
+                with suppress(LocalError):  # This mesh may not know the address either.
+                    by_address[mesh] = report.why(addresses[0], destination, port, resolve) | {"from": source}
+    if not by_name and not by_address:
+        raise failure
+    return by_name | by_address
+
+
+def combine_verdicts(verdicts: Mapping[str, Allowed], views: Mapping[str, MeshView]) -> Allowed:
+    """The first mesh's verdict, to which a note is added for each mesh that decides otherwise: a bridge has an address
+    in each. Raises `LocalError` if this node's database has lost the rules of one of these meshes."""
+    for mesh in verdicts:
+        views[mesh].facts.settings.check_rules_known(views[mesh].name)
+    first, *others = verdicts.values()
+    for other in others:
+        if other["allowed"] != first["allowed"] and other["to"] != INTERNET:
+            result = "allowed" if other["allowed"] else "refused"
+            first["notes"].append(f"this is about {first['mesh']}; at its address in {other['mesh']}, it is {result}")
+    return first
+
+
+def _change_rows(changes: Sequence[Change]) -> list[RulesChange]:
+    return [
+        {"gained": each.gains, "from": each.sources, "to": each.destinations, "services": each.services}
+        for each in changes
+    ]
+
+
+def _mistake_rows(diagnostics: Diagnostics) -> list[RulesMistake]:
+    return [{"line": line, "message": message} for line, message in diagnostics]

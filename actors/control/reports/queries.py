@@ -1,0 +1,214 @@
+"""Registers what the Control actor serves from its `StatusCache`: read-only commands, and prechecks of other ones.
+
+The cache holds snapshots: the newest state that each actor has reported, such as a mesh's replicated state (`facts`).
+`must_wait_for_snapshots` says whether they suffice yet. A handler's `LocalError` becomes the error of the command.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from msgspec import Struct
+
+from actors.control.reports.access.rules import combine_verdicts, verdicts_of_meshes
+from actors.control.reports.details import describe_host_or_record
+from actors.control.reports.members.device_files import DeviceFiles
+from actors.control.reports.members.rows import absent_rows, device_rows, only_of_owner
+from actors.control.reports.routes.exits import exit_list
+from actors.control.reports.routes.shares import share_list
+from actors.control.reports.shared.lookup import check_name_is_free, node_label
+from actors.control.reports.status.convergence import check_convergence
+from actors.control.reports.status_cache import StatusCache
+from smeg.acl.lockout import Incoming
+from smeg.commands import devices, exits, members, meshes, names, node, routes, rules, shares
+from smeg.commands.declaration import A, Command, R
+from smeg.commands.details import SHOW, Details, ShowRequest
+from smeg.commands.values import InAnyMesh, InMesh, NoArguments
+from smeg.documents.addresses import node_id
+from smeg.errors import LocalError
+
+
+class Query(Struct, frozen=True):
+    cache: StatusCache
+    now: float
+    """Monotonic seconds."""
+    wall: int
+    """Unix time."""
+
+
+QueryHandler = Callable[[Query, A], R]
+QUERIES: dict[Command[Any, Any], QueryHandler[Any, Any]] = {}
+PRECHECKS: dict[Command[Any, Any], Callable[[Query, Any], None]] = {}
+
+
+def handles(command: Command[A, R]) -> Callable[[QueryHandler[A, R]], QueryHandler[A, R]]:
+    """Register the handler of a command. It gets the validated arguments."""
+
+    def register(function: QueryHandler[A, R]) -> QueryHandler[A, R]:
+        QUERIES[command] = function
+        return function
+
+    return register
+
+
+def precheck(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]], Callable[[Query, A], None]]:
+    """Register a check that may refuse a command before it goes to its actor. Only the cache knows all meshes."""
+
+    def register(function: Callable[[Query, A], None]) -> Callable[[Query, A], None]:
+        PRECHECKS[command] = function
+        return function
+
+    return register
+
+
+@handles(node.STATUS)
+def _status(query: Query, arguments: InAnyMesh) -> node.Status:
+    return query.cache.status(arguments.get("mesh"), query.now)
+
+
+@handles(node.EVENTS)
+def _events(query: Query, arguments: node.EventsRequest) -> node.Events:
+    mesh = arguments.get("mesh")
+    run = arguments.get("run")  # The id of the daemon process that numbered the events.
+    return query.cache.events(mesh, run, arguments.get("since"), arguments.get("last"))
+
+
+@handles(node.PROXY_SOCKET)
+def _proxy_socket(query: Query, arguments: NoArguments) -> node.ProxySocket:
+    return {"path": query.cache.userspace["socket"] if query.cache.userspace else ""}
+
+
+@handles(meshes.LIST_MESHES)
+def _list_meshes(query: Query, arguments: NoArguments) -> meshes.MeshList:
+    return query.cache.list_meshes()
+
+
+@handles(meshes.CONVERGE)
+def _converge(query: Query, arguments: InMesh) -> meshes.Convergence:
+    return check_convergence(query.cache.find(arguments["mesh"]), query.cache.node)
+
+
+@handles(members.MEMBERS)
+def _members(query: Query, arguments: members.MembersRequest) -> members.MemberList:
+    listed = query.cache.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
+    owner = arguments.get("owner")
+    wants_absent = arguments.get("all") or owner
+    if wants_absent and not arguments.get("state"):
+        listed["absent"] = absent_rows(query.cache.find(arguments["mesh"]), query.wall)
+    return only_of_owner(listed, owner) if owner else listed
+
+
+@handles(SHOW)
+def _show(query: Query, arguments: ShowRequest) -> Details:
+    return describe_host_or_record(query.cache, arguments.get("name"), arguments.get("mesh"), query.now, query.wall)
+
+
+@handles(devices.LIST_DEVICES)
+def _list_devices(query: Query, arguments: InMesh) -> devices.DeviceList:
+    cache = query.cache
+    view = query.cache.find(arguments["mesh"])
+    rows = device_rows(view, cache.node, query.wall, cache.zone, cache.dns_names())
+    return {"mesh": view.reference, "devices": rows}
+
+
+@handles(devices.DEVICE_TEMPLATE)
+def _device_template(query: Query, arguments: InMesh) -> devices.FileTemplate:
+    return DeviceFiles(query.cache.find(arguments["mesh"]), query.cache.node, query.cache.zone).template()
+
+
+@handles(exits.EXITS)
+def _exits(query: Query, arguments: NoArguments) -> exits.ExitList:
+    return exit_list(query.cache.meshes.values(), query.cache.node, query.cache.policy)
+
+
+@handles(shares.SHARES)
+def _shares(query: Query, arguments: shares.SharesRequest) -> shares.ShareList:
+    cache = query.cache
+    return share_list(cache.meshes.values(), cache.node, cache.policy, arguments.get("networks", ()))
+
+
+@handles(names.LIST_NAMES)
+def _list_names(query: Query, arguments: InMesh) -> names.NameList:
+    return query.cache.names(query.cache.find(arguments["mesh"])).listed()
+
+
+@handles(routes.ROUTES)
+def _routes(query: Query, arguments: InAnyMesh) -> routes.RouteList:
+    mesh = arguments.get("mesh")
+    return query.cache.route_reports(query.wall).routes(query.cache.find(mesh) if mesh else None)
+
+
+@handles(routes.PLAN)
+def _plan(query: Query, arguments: routes.PlanRequest) -> routes.InterfacePlan:
+    return query.cache.plan(arguments["mesh"], arguments.get("without", ()), query.wall)
+
+
+@handles(routes.WHY)
+def _why(query: Query, arguments: routes.TraceRequest) -> routes.Trace:
+    return query.cache.why(arguments["destination"], query.wall, query.now)
+
+
+@handles(rules.RULES)
+def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
+    view = query.cache.find(arguments["mesh"])
+    view.facts.settings.check_rules_known(view.name)
+    return query.cache.rules(view.id, query.wall).show()
+
+
+@handles(rules.RULES_CHECK)
+def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.CheckedRules:
+    connection = _open_connection(arguments)
+    report = query.cache.rules(arguments["mesh"], query.wall)
+    return report.check(arguments["text"], connection, arguments)
+
+
+@handles(rules.RULES_PREVIEW)
+def _preview_rules(query: Query, arguments: rules.PreviewRulesRequest) -> rules.CheckedRules:
+    connection = _open_connection(arguments)
+    report = query.cache.rules(arguments["mesh"], query.wall)
+    if arguments["change"] == "remove":
+        return report.preview_removal(connection)
+    return report.preview_rollback(connection)
+
+
+def _open_connection(arguments: rules.OpenConnection) -> Incoming | None:
+    client = arguments.get("client")
+    server = arguments.get("server")
+    port = arguments.get("port")
+    if not (client and server and port):
+        return None
+    try:
+        return Incoming.between(client, server, port)
+    except ValueError as error:
+        raise LocalError("bad-argument", str(error), "give `client` and `server` as IP addresses") from None
+
+
+@handles(rules.ALLOWED)
+def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
+    cache = query.cache
+    source = arguments.get("source") or node_id(query.cache.node)
+    views = sorted(cache.meshes.values(), key=lambda view: view.name)
+    reports = {view.id: cache.rules(view.id, query.wall) for view in views}
+    resolve = cache.lookup(query.wall).resolve_record
+    verdicts = verdicts_of_meshes(reports, source, arguments["destination"], arguments.get("port") or "", resolve)
+    return combine_verdicts(verdicts, cache.meshes)
+
+
+@precheck(node.RENAME)
+def _refuse_taken_name(query: Query, arguments: node.RenameRequest) -> None:
+    name = node_label(arguments["name"])
+    for view in query.cache.meshes.values():
+        check_name_is_free(name, view, query.cache.node, query.wall)
+
+
+def must_wait_for_snapshots(cache: StatusCache, command: Command[Any, Any], mesh: str) -> bool:
+    """Whether a command should wait for snapshots that are about to arrive. Raises `LocalError`."""
+    if "interface" in command.requires and any(view.awaits_first_reports for view in cache.matching(mesh)):
+        return True
+    return lacks_members(cache, command, mesh)
+
+
+def lacks_members(cache: StatusCache, command: Command[Any, Any], mesh: str) -> bool:
+    """Whether a command needs members that are still being loaded. Raises `LocalError`."""
+    return "members" in command.requires and any(view.is_loading for view in cache.matching(mesh))

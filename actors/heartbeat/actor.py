@@ -1,0 +1,8 @@
+"""Runs the failure detector and the leader election of one mesh (`actors.heartbeat.core`) as an actor."""
+
+from actors.runtime.address import ActorKind
+from actors.runtime.base import CoreActor
+
+
+class HeartbeatActor(CoreActor):
+    kind = ActorKind.HEARTBEAT

@@ -1,0 +1,49 @@
+"""Loads each mesh's access rules (ACL), which the Rules actor has compiled (`FilterWanted`), and reports the result."""
+
+from __future__ import annotations
+
+from actors.host.edges.tables import Tables, fallback_filtering
+from smeg import messages as m
+from smeg.model.settings.enforced_rules import FallbackPolicy
+from smeg.util.core import Message
+
+
+class AclTables:
+    def __init__(self, tables: Tables) -> None:
+        self._tables = tables
+        self.wanted: dict[str, m.FilterWanted] = {}
+        self._changed_meshes: set[str] = set()
+        self._interfaces_without_table: set[str] = set()
+
+    def update(self, message: m.FilterWanted | m.MeshStopped) -> None:
+        if isinstance(message, m.MeshStopped):
+            self.wanted.pop(message.mesh, None)
+        else:
+            self.wanted[message.mesh] = message
+            self._changed_meshes.add(message.mesh)
+
+    def has_owned_table(self) -> bool:
+        """Whether any ACL has a copy with `flags owner`, which other processes cannot flush."""
+        return any(each.filter is not None and each.filter.has_owned_copy for each in self.wanted.values())
+
+    def load(self, check_all: bool) -> list[Message]:
+        """Load the tables that have changed. `check_all`: also restore the others if the kernel's differ.
+
+        After a failure, `FilterLoaded` has the error and the `fallback` that is in effect instead. The Rules actor
+        then decides which tunnels are allowed."""
+        out: list[Message] = []
+        meshes = self.wanted.keys() if check_all else self._changed_meshes
+        for wanted in [self.wanted[mesh] for mesh in meshes if mesh in self.wanted]:
+            error = self._tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
+            fallback = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
+            out.append(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback, wanted.guests))
+        self._changed_meshes.clear()
+        return out
+
+    def remove_unused(self, gone_interfaces: set[str]) -> None:
+        unused = gone_interfaces - {each.interface for each in self.wanted.values()}
+        self._interfaces_without_table &= unused
+        for interface in unused - self._interfaces_without_table:
+            error = self._tables.remove_rules(interface)
+            if not error:  # Otherwise the next call tries again.
+                self._interfaces_without_table.add(interface)

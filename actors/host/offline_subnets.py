@@ -1,0 +1,41 @@
+"""Keeps packets for a shared subnet or a bridged mesh off the default route while it has no router (fail closed).
+
+Each offered prefix has a *floating route* into its mesh, with a worse metric than the route through a router. It exists
+all the time, because another actor removes the IPv6 routes, and packets would leak until this one had noticed. nftables
+rejects the packets that take it. They follow the same rules as with a router, so the host's own routes, gateways, DNS
+servers, tunnel endpoints and replies are exempt as always (`routing_rules.py`).
+
+An `unreachable` route would not do. After that error, IPv6 chooses an address outside the mesh as the source, and looks
+up the route again, which then skips the shared subnets.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from actors.host.layout import Layout
+from smeg.model.host_setup.host_plan import HostRoute
+from smeg.model.host_setup.kernel_routing import FLOATING_METRIC, MAIN_TABLE, UNMARKED_TABLE
+from smeg.model.host_setup.nft_text import MESHES, Chains
+from smeg.model.tunnels.interface import DIRECT_MARK
+from smeg.util.prefixes import collapse_networks
+
+
+def floating_routes(layout: Layout) -> Iterator[HostRoute]:
+    """Only the widest prefixes get one, so that it never hides the router of a wider subnet."""
+    subnets = layout.kept_subnets
+    interface_at = {subnet.network_address: interface for subnet, interface in subnets.items()}
+    for widest in collapse_networks(subnets):
+        yield HostRoute(UNMARKED_TABLE, widest, interface_at[widest.network_address], FLOATING_METRIC)
+
+    bridged = {prefix: mesh.interface for mesh in layout.meshes for prefix in mesh.bridged}
+    for prefix, interface in bridged.items():
+        yield HostRoute(MAIN_TABLE, prefix, interface, FLOATING_METRIC)
+
+
+def rejecting_chains(_layout: Layout) -> Chains:
+    """Answer "unreachable". In the output hook, `oifname` is stale for a reply that a mark has rerouted directly."""
+    without_router = f"daddr @offline daddr != @served oifname {MESHES} meta mark != {DIRECT_MARK:#x}"
+    rules = [f"{without_router} reject with icmpx type host-unreachable"]
+    yield "offline_own", "filter hook output priority filter - 5", rules
+    yield "offline_forwarded", "filter hook forward priority filter - 5", rules

@@ -1,0 +1,8 @@
+"""Runs the membership CRDT of one mesh, with its gossip and anti-entropy (`actors.membership.core`), as an actor."""
+
+from actors.runtime.address import ActorKind
+from actors.runtime.base import CoreActor
+
+
+class MembershipActor(CoreActor):
+    kind = ActorKind.MEMBERSHIP

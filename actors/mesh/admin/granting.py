@@ -1,0 +1,246 @@
+"""Handles `grant` and `revoke`, which change the role, permissions, tags and end of a member or a device.
+
+The role and the permissions (`Grant`) are in the member's certificate, so the admin offers the member a new one in an
+annex. The member need not adopt it, so a revocation is also signed as a limit (`limiting.py`), like the end. Limits and
+tags, by which access rules select members, are mesh-wide settings. The *end* is the time at which access expires.
+All of this binds only one membership, so a token that would give it back is cancelled (`implied_cancellations.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from ipaddress import IPv6Network
+from math import inf
+
+from actors.mesh.admin import limiting
+from actors.mesh.admin.certificate_renewal import CertificateRenewer
+from actors.mesh.admin.implied_cancellations import Withdrawal, sign_cancellations, tokens_undoing
+from actors.mesh.admin.name_handovers import name_handovers
+from actors.mesh.changes import Change
+from actors.mesh.command_handlers import method_handles
+from actors.mesh.context import MeshContext
+from actors.mesh.devices.device_identity import change_tags
+from actors.mesh.devices.lost_devices import devices_of
+from actors.mesh.lookup import FoundDevice, as_known_node, as_member, find_node_or_device, resolved_tags
+from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
+from smeg.commands.meshes import DEVICES_LOST
+from smeg.commands.values import problem_row
+from smeg.documents.addresses import node_id
+from smeg.documents.certificates import CERTIFICATE_LIFETIME, Grant, Role
+from smeg.documents.keys import NodeKey
+from smeg.documents.limits import Limit
+from smeg.documents.records import Member
+from smeg.documents.signing import MAX_PREFIXES
+from smeg.errors import LocalError, Problem
+from smeg.model.addressing.ipv4 import parse_mapped, unmapped
+from smeg.model.devices.device_list import NEVER, Device
+from smeg.model.permission_rows import grant_as_json
+from smeg.model.settings import limits, tags
+from smeg.model.settings.setting_kinds import abridged_list
+from smeg.problems.clock_check import utc_text
+from smeg.util.replacing import replace
+
+_HELP_HINT = "see `smeg-cli grant --help`"
+
+
+class GrantCommands:
+    def __init__(self, context: MeshContext, renewer: CertificateRenewer) -> None:
+        self._context = context
+        self._renewer = renewer
+
+    @method_handles(GRANT)
+    def grant(self, arguments: GrantRequest) -> Change[NodePermissions]:
+        """Handles `revoke` too, which sends the same request with `revoke` set."""
+        context = self._context
+        context.authority.require_admin()
+        found = find_node_or_device(context, arguments["node"])
+        if isinstance(found, FoundDevice):
+            return grant_to_device(context, found.primary_peer, found.device, arguments)
+        find = as_known_node if _only_limits(arguments) else as_member
+        member = find(context.directory, arguments["node"], found)
+
+        after = changed_grant(self._renewer.newest_grant(member), arguments)
+        limit = _changed_limit(context, member, after, arguments)
+        documents, all_tags = _retag_member(context, member, arguments)
+        if limiting.changes_end(arguments) or limiting.changes_permissions(arguments):
+            documents += limiting.sign_limit(context, limits.Holder.of(member.certified).setting, member.limit, limit)
+        cancelled = tokens_undoing(context, member.key, _withdrawal(context, member, limit, arguments))
+        documents += sign_cancellations(context, cancelled)
+        # An offered certificate cannot be rolled back, so this comes after everything that may refuse the command.
+        is_offered = self._offer_if_needed(member, after, arguments)
+        changed = is_offered or bool(documents)
+        if not changed:
+            context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
+
+        warnings = *_warnings(context, member, arguments), *_tenure_warnings(context, member, limit)
+        response: NodePermissions = {
+            "name": member.record.name,
+            "node": node_id(member.key),
+            **grant_as_json(after),
+            "tags": all_tags,
+            "device": False,
+            "ends": limit.ends,
+            "cancelled_tokens": sorted(token.id for token in cancelled),
+            "warnings": list(map(problem_row, warnings)),
+            "already": not changed,
+            "changed": changed,
+        }
+        return Change(documents=tuple(dict.fromkeys(documents)), response=response, waits_for_annexes=is_offered)
+
+    def _offer_if_needed(self, member: Member, wanted: Grant, arguments: GrantRequest) -> bool:
+        """Returns whether a certificate was offered. A revocation takes effect without it, by the limit."""
+        newest = self._renewer.newest_certificate(member)
+        is_outdated = limiting.changes_permissions(arguments) and wanted != newest.grant
+        if is_outdated or wanted != self._renewer.newest_grant(member):
+            admin, _ = self._context.authority.admin()
+            extended = max(wanted.expires, self._context.wall() + CERTIFICATE_LIFETIME)
+            expires = min(extended, admin.grant.expires)
+            self._renewer.offer(member, replace(wanted, expires=expires), is_required=not _only_limits(arguments))
+        return self._renewer.newest_certificate(member) != newest
+
+
+def _only_limits(arguments: GrantRequest) -> bool:
+    """Whether a request takes effect without a new certificate. Nothing that the member does may block it."""
+    adds = not arguments.get("revoke") and limiting.changes_permissions(arguments)
+    return not adds and not arguments.get("role")
+
+
+def _changed_limit(context: MeshContext, member: Member, wanted: Grant, arguments: GrantRequest) -> Limit:
+    if arguments.get("lasts") and context.directory.admin_roles(member):
+        hint = f"first run `smeg-cli admin remove {context.directory.mesh_name} {arguments['node']}`"
+        raise LocalError("bad-argument", f"{member.record.name} is an admin, so it could extend its own access", hint)
+    limit = limiting.with_requested_permissions(member.limit, wanted, arguments)
+    return limiting.with_requested_end(context, limit, arguments)
+
+
+def _withdrawal(context: MeshContext, member: Member, limit: Limit, arguments: GrantRequest) -> Withdrawal:
+    """What a request takes from a member, whose new limit is `limit`."""
+    withdrawal = Withdrawal()
+    if arguments.get("revoke"):
+        prefixes = tuple(_requested_prefixes(arguments))
+        withdrawal = Withdrawal(resolved_tags(context, arguments), prefixes, exit=arguments.get("exit") is True)
+    if limit.ends is not None and limit.ends < (member.limit.ends or inf):
+        withdrawal = replace(withdrawal, after=limit.ends)
+    return withdrawal
+
+
+def _tenure_warnings(context: MeshContext, member: Member, limit: Limit) -> Iterator[Problem]:
+    """Warn of the side effects if `limit` makes a permanent member temporary, or the reverse."""
+    after = replace(member, limit=limit)
+    if after.is_temporary != member.is_temporary:
+        yield from name_handovers(context.directory, {member.key: after})
+        names = devices_of(context.inventory, [member]) if after.is_temporary else []
+        if names:
+            message = f"the access of these devices ends with that of their peer: {abridged_list(names)}"
+            yield Problem(DEVICES_LOST, message, "add them to a permanent peer, with `smeg-cli device add`")
+
+
+def _warnings(context: MeshContext, member: Member, arguments: GrantRequest) -> Iterator[Problem]:
+    directory = context.directory
+    name = member.record.name
+    is_revocation = arguments.get("revoke") and limiting.changes_permissions(arguments)
+    others = [each for key, each in directory.members.items() if key != member.key]
+    if is_revocation:
+        yield from limiting.revocation_warnings(others)
+    if arguments.get("lasts"):
+        yield from limiting.end_warnings(others)
+    if member.key not in directory.members and directory.inventory.nodes[member.key].state.is_departed:
+        message = f"{name} is no longer a member, so this applies only if that membership returns, as from a backup"
+        yield Problem("unknown-node", message, "it can join again with a new token: `smeg-cli invite`")
+    if member.key in directory.past_end and member.certified.expires <= context.wall():
+        hint = "if it does not return, let it join again with a new token"
+        yield Problem("membership-expired", f"the certificate of {name} has expired, too", hint)
+
+
+def grant_to_device(
+    context: MeshContext, peer: NodeKey, device: Device, arguments: GrantRequest
+) -> Change[NodePermissions]:
+    """Handle `grant` or `revoke` for a device that `peer` has added. Raises `LocalError`."""
+    if limiting.changes_permissions(arguments) or arguments.get("role"):
+        message = f"{device.name} is a device, so it can only have tags, an owner and an expiry"
+        raise LocalError("bad-argument", message, "give only --tag, --owner or --lasts")
+
+    before = context.facts.settings.limit_of_device(device)
+    limit = limiting.with_requested_end(context, before, arguments)
+    warnings = list(_check_device_end(context, peer, device, limit)) if limiting.changes_end(arguments) else []
+    is_revocation = arguments.get("revoke") is True
+    documents, all_tags = change_tags(context, peer, device, resolved_tags(context, arguments), is_revocation)
+    if limiting.changes_end(arguments):
+        documents += limiting.sign_limit(context, limits.device_setting_name(device), before, limit)
+    if not documents:
+        context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
+
+    response = NodePermissions(
+        name=device.name,
+        node=node_id(peer),
+        role="client",
+        prefixes=[],
+        exit=False,
+        device=True,
+        tags=all_tags,
+        ends=limit.ends,
+        cancelled_tokens=[],
+        warnings=list(map(problem_row, warnings)),
+        already=not documents,
+        changed=bool(documents),
+    )
+    return Change(documents=tuple(dict.fromkeys(documents)), response=response)
+
+
+def _check_device_end(context: MeshContext, peer: NodeKey, device: Device, limit: Limit) -> Iterator[Problem]:
+    """Yields warnings. Raises `LocalError` if the device cannot have this end."""
+    hint = f"on its peer, give it a new file with `smeg-cli device renew {device.name} --expires never`"
+    if device.details is None:
+        raise LocalError("bad-argument", f"{device.name} is from `export --static`, so it cannot have an expiry", hint)
+    if device.expires < (limit.ends or NEVER):
+        message = f"the file of {device.name} expires on {utc_text(device.expires)}, and cannot be extended"
+        raise LocalError("bad-argument", message, hint)
+    if limit.ends is not None:
+        members = context.directory.members
+        backup_peer = NodeKey(device.details.spare)
+        yield from limiting.end_warnings(members[key] for key in (peer, backup_peer) if key in members)
+
+
+def _retag_member(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:
+    """Sign the change of a member's tags. Returns the documents and the resulting tags. Unchanged tags are signed only
+    to resolve a conflict in which one admin's grant was `overruled` by another's concurrent revocation."""
+    before = tags.merged_tags(member, context.directory.facts.settings.merged_states)
+    requested = resolved_tags(context, arguments)
+    after = tags.apply_change(before.tags, requested, arguments.get("revoke") is True)
+    if not requested or (after == before.tags and not before.overruled):
+        return (), sorted(after)
+    value = before.next_value(after, member.certified.joined_with)
+    state = context.directory.setting(tags.member_setting_name(member.key))
+    return context.setting_signer.sign_change(state, lambda _: value).documents, sorted(after)
+
+
+def changed_grant(before: Grant, arguments: GrantRequest) -> Grant:
+    """Add or revoke the requested `prefixes` and `exit` permission, and set the `role`. Raises `LocalError`."""
+    requested = _requested_prefixes(arguments)
+    change = _revoke if arguments.get("revoke") is True else _add
+    grant = replace(before, role=Role(arguments.get("role") or before.role))
+    return change(grant, requested, exit_node=arguments.get("exit") is True)
+
+
+def _requested_prefixes(arguments: GrantRequest) -> list[IPv6Network]:
+    try:
+        return [parse_mapped(prefix) for prefix in arguments.get("prefixes", ())]  # IPv4 becomes IPv4-mapped.
+    except ValueError as error:
+        raise LocalError("bad-argument", str(error), _HELP_HINT) from error
+
+
+def _add(grant: Grant, requested: list[IPv6Network], exit_node: bool) -> Grant:
+    added = [new for new in requested if not any(new.subnet_of(held) for held in grant.prefixes)]
+    prefixes = tuple(dict.fromkeys((*grant.prefixes, *added)))
+    if len(prefixes) > MAX_PREFIXES:
+        raise LocalError("bad-argument", f"a node may advertise at most {MAX_PREFIXES} prefixes", _HELP_HINT)
+    return replace(grant, prefixes=prefixes, exit=grant.exit or exit_node)
+
+
+def _revoke(grant: Grant, requested: list[IPv6Network], exit_node: bool) -> Grant:
+    remaining = tuple(held for held in grant.prefixes if not any(held.subnet_of(revoked) for revoked in requested))
+    for revoked in requested:
+        if any(revoked.subnet_of(held) for held in remaining):
+            message = f"{unmapped(revoked)} is only a part of a prefix that the node may advertise"
+            raise LocalError("bad-argument", message, "revoke the whole prefix, then grant what may stay")
+    return replace(grant, prefixes=remaining, exit=grant.exit and not exit_node)

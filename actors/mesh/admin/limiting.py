@@ -1,0 +1,72 @@
+"""Signs the limits of members and devices for `grant` and `revoke`, and warns of nodes that do not enforce them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from actors.mesh.context import MeshContext
+from smeg.commands.admins import GrantRequest
+from smeg.documents.certificates import ALL_PREFIXES, Grant
+from smeg.documents.limits import Limit, write_limit
+from smeg.documents.records import Member
+from smeg.errors import LocalError, Problem
+from smeg.model.settings.limits import has_conflict
+from smeg.model.settings.setting_kinds import abridged_list
+from smeg.problems.clock_check import check_clock
+from smeg.util.replacing import replace
+from smeg.wire.versions import is_unsupported
+
+
+def changes_end(arguments: GrantRequest) -> bool:
+    return bool(arguments.get("lasts") or arguments.get("never_expires"))
+
+
+def changes_permissions(arguments: GrantRequest) -> bool:
+    return bool(arguments.get("prefixes") or arguments.get("exit"))
+
+
+def with_requested_end(context: MeshContext, limit: Limit, arguments: GrantRequest) -> Limit:
+    """Raises `LocalError`."""
+    lasts = arguments.get("lasts")
+    is_permanent = arguments.get("never_expires")
+    if not lasts:
+        return replace(limit, ends=None, since=0) if is_permanent else limit
+    if is_permanent:
+        raise LocalError("bad-argument", "`lasts` and `never_expires` exclude each other", "give only one of them")
+    now = context.setting_signer.mesh_time()
+    check_clock(now)
+    if arguments.get("extend") and (limit.ends is None or limit.ends >= now + lasts):
+        return limit
+    return replace(limit, ends=now + lasts, since=now)
+
+
+def with_requested_permissions(limit: Limit, wanted: Grant, arguments: GrantRequest) -> Limit:
+    """Set the permissions that the request names to those of `wanted`. A grant restricts nothing that was free."""
+    if arguments.get("exit"):
+        limit = replace(limit, exit=wanted.exit)
+    if arguments.get("prefixes") and (arguments.get("revoke") or limit.prefixes != ALL_PREFIXES):
+        limit = replace(limit, prefixes=wanted.prefixes)
+    return limit
+
+
+def sign_limit(context: MeshContext, setting: str, before: Limit, after: Limit) -> tuple[bytes, ...]:
+    """An unchanged limit is signed only to resolve a conflict. Raises `LocalError`."""
+    state = context.directory.setting(setting)
+    if after == before and not has_conflict(state):
+        return ()
+    return context.setting_signer.sign_change(state, lambda _: write_limit(after)).documents
+
+
+def end_warnings(enforcing: Iterable[Member]) -> Iterator[Problem]:
+    return _unsupported_warnings(enforcing, "may ignore this expiry, and keep their tunnels after it")
+
+
+def revocation_warnings(enforcing: Iterable[Member]) -> Iterator[Problem]:
+    return _unsupported_warnings(enforcing, "may ignore this revocation")
+
+
+def _unsupported_warnings(members: Iterable[Member], effect: str) -> Iterator[Problem]:
+    names = abridged_list([member.record.name for member in members if is_unsupported(member.record.protocol)])
+    if names:
+        hint = "upgrade them with `smeg-cli upgrade`, or drop those that are gone with `smeg-cli forget`"
+        yield Problem("old-version", f"members before 1.9.0 {effect}: {names}", hint)

@@ -1,0 +1,58 @@
+"""Warns of the names that resolve to another machine after a member is removed, or becomes temporary or permanent.
+
+This concerns only *contested* names, which several members or devices claim.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from ipaddress import IPv6Address
+
+from actors.mesh.directory import MemberDirectory
+from smeg.crdt.inventory import NodeEntry, State
+from smeg.dns.index import MeshNames
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.errors import Problem
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings.setting_kinds import abridged_list
+from smeg.util.replacing import replace
+
+
+def name_handovers(directory: MemberDirectory, changes: Mapping[NodeKey, Member | None]) -> Iterator[Problem]:
+    """`changes` has the new state of each member, which is None for a removed one."""
+    facts = directory.facts
+    changes = {key: member for key, member in changes.items() if key in facts.members}
+    if not changes:
+        return
+
+    after = replace(facts, members=facts.members.change(changes))
+    old = _names(directory, facts)
+    new = _names(directory, after)
+    for label in old.contested_labels():
+        heirs = [each for each in _holders(new, label) if each not in _holders(old, label)]
+        if heirs:
+            described = abridged_list([_describe(after, each) for each in heirs])
+            hint = "if that is wrong, rename or evict that machine"
+            yield Problem("name-moves", f"after this change, {label} resolves to {described}", hint)
+
+
+def _names(directory: MemberDirectory, facts: MeshFacts) -> MeshNames:
+    names = MeshNames()
+    names.set_members(facts.members)
+    names.set_pruned(frozenset(filter(directory.is_pruned, facts.members)))
+    names.devices.replace_all(facts.devices, facts.device_tenures)
+    names.dns_records = facts.settings.dns_records.labels
+    return names
+
+
+def _holders(names: MeshNames, label: str) -> tuple[NodeKey | IPv6Address, ...]:
+    return *names.members_named(label), *names.devices_named(label)
+
+
+def _describe(facts: MeshFacts, machine: NodeKey | IPv6Address) -> str:
+    if isinstance(machine, IPv6Address):
+        peer, device = facts.devices[machine]
+        return f"the device {device.name}.{facts.members[device.primary_peer or peer].record.name}"
+    member = facts.members[machine]
+    return NodeEntry(State.PRESENT, member).label + (" (temporary)" if member.is_temporary else "")

@@ -1,0 +1,89 @@
+"""Resolves the target that an admin gives for a DNS record, or for the DNS servers of a split DNS domain.
+
+A target is a member, given by name, FQDN, id or address, or a `SubnetHost`: a host in a subnet that a member shares. A
+*site* tells overlapping shared subnets apart. A record's `key` is its name: relative to the mesh's zone (`wiki`), or
+with a final dot if it is outside that zone (`office.lan.`). The name of a service stands for its address.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv6Address, ip_address
+
+from actors.mesh.context import MeshContext
+from actors.mesh.lookup import find_member, member_at
+from smeg.documents.keys import NodeKey
+from smeg.errors import LocalError
+from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsRecord, DnsServer, SplitDnsOptions, SubnetHost
+from smeg.util.dns_labels import label_or_text
+from smeg.util.domains import without_zone
+
+_HOST_AND_PORT = re.compile(r"(\[.*\]|[^:]*):([^:]*)|(.*)#(.*)")
+"""`HOST:PORT`, or `HOST#PORT` as in dnsmasq and Pi-hole."""
+_SITES_HINT = "`smeg-cli shares` lists the shared subnets and their sites"
+
+
+class TargetFinder:
+    """`zones` are the DNS suffixes that are stripped from a target. All methods raise `LocalError`."""
+
+    def __init__(self, context: MeshContext, zones: Collection[str], site: str | None) -> None:
+        self._context = context
+        self._zones = zones
+        self._site = label_or_text(site or "")
+
+    def address_record(self, key: str, text: str) -> DnsRecord:
+        target = self._find(text)
+        if self._site and not isinstance(target, SubnetHost):
+            raise LocalError("bad-argument", f"{text[:60]!r} is a member", "a name of a member needs no site")
+        return DnsRecord(key, target)
+
+    def split_dns_record(self, key: str, first_text: str, second_text: str | None) -> DnsRecord:
+        first = self._server(first_text)
+        second = self._server(second_text) if second_text else None
+        if first == second:
+            raise LocalError("bad-argument", "the second server is the same as the first", "leave it out")
+        if self._site and self._site not in self._context.facts.sites.names:
+            raise LocalError("bad-argument", f"no subnet is shared at the site {self._site[:63]}", _SITES_HINT)
+        # A `SubnetHost` carries its own site.
+        has_member = any(each is not None and not isinstance(each.host, SubnetHost) for each in (first, second))
+        options = SplitDnsOptions(first.port, second, site=self._site if has_member else "")
+        return DnsRecord(key, first.host, is_forwarded=True, forwarding=options)
+
+    def _server(self, text: str) -> DnsServer:
+        parts = _HOST_AND_PORT.fullmatch(text.strip())
+        if parts is None:
+            return DnsServer(self._find(text), DNS_PORT)
+        host, port = (each for each in parts.groups() if each is not None)
+        if not re.fullmatch("[0-9]{1,5}", port) or not 0 < int(port) <= MAX_PORT:
+            raise LocalError("bad-argument", f"{port[:20]!r} is not a port", "write a server such as 192.168.1.1:5353")
+        return DnsServer(self._find(host), int(port))
+
+    def _find(self, text: str) -> NodeKey | SubnetHost:
+        text = without_zone(text.strip().removeprefix("[").removesuffix("]"), self._zones)
+        if (member := member_at(self._context, text)) is not None:
+            return member.key
+        if (service := self._context.facts.settings.service_addresses.get(label_or_text(text))) is not None:
+            return self._subnet_host(service.address, self._site)
+        with suppress(ValueError):
+            return self._subnet_host(ip_address(text), self._site)
+        label, _, site = text.partition(".")  # A host at a site has a name such as 192-168-1-20.SITE.
+        if site and self._site in ("", site):
+            with suppress(ValueError):
+                return self._subnet_host(IPv4Address(label.replace("-", ".")), site)
+        return find_member(self._context.directory, text).key
+
+    def _subnet_host(self, address: IPv4Address | IPv6Address, site: str) -> SubnetHost:
+        if isinstance(address, IPv6Address):
+            hint = "give a member, or the IPv4 address of a machine in a shared subnet"
+            raise LocalError("bad-argument", f"no member has the address {address}", hint)
+        found = [each for each in self._context.facts.sites.hosts_at(address) if site in ("", each.site)]
+        if not found:
+            where = f" at the site {site[:63]}" if site else ""
+            message = f"{address} is not a member's address, and is in no shared subnet{where} that members can reach"
+            raise LocalError("bad-argument", message, _SITES_HINT)
+        if len(found) > 1:
+            message = f"several sites have the address {address}: {', '.join(each.site for each in found)}"
+            raise LocalError("bad-argument", message, "choose one with --site")
+        return found[0]

@@ -1,0 +1,154 @@
+"""Warns about access rules, tags, DNS records and services that refer to members which an admin removes.
+
+These references are bound to keys, not names, so they do not carry over to a rebuilt machine with the same name.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+
+from actors.mesh.admin.name_handovers import name_handovers
+from actors.mesh.directory import MemberDirectory
+from smeg.acl.absent_hosts import expired_hosts
+from smeg.acl.entities import Kind, known_entities
+from smeg.acl.rebinding import command_to_rebind, stale_names
+from smeg.acl.signed_rules import rules_of
+from smeg.commands.values import ProblemRow, problem_row
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.documents.records import Member
+from smeg.errors import Problem
+from smeg.model.devices.device_list import Device
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name
+from smeg.model.settings.owners import without_owner
+from smeg.model.settings.service_addresses import ServiceAddress
+from smeg.util.domains import DEFAULT_ZONE
+
+MAX_WARNINGS = 20
+"""The limit for one `forget` or `evict`."""
+
+
+def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Member], wall: int) -> list[ProblemRow]:
+    if not removed:
+        return []
+    references = _StaleReferences(directory, removed)
+    found = [*references.rules(directory.facts.at(wall)), *references.tags(), *references.dns_records()]
+    found += references.services()
+    found += name_handovers(directory, dict.fromkeys(member.key for member in removed))
+    return list(map(problem_row, found[:MAX_WARNINGS]))
+
+
+def stale_device_warnings(directory: MemberDirectory, device: Device) -> list[ProblemRow]:
+    bound = rules_of(directory.facts.settings.rules.setting).names.items()
+    hint = f"remove it with `smeg-cli rules edit {directory.mesh_name}`"
+    names = (name for name, ids in bound if wireguard_text(device.wireguard) in ids)
+    return [problem_row(Problem("stale-rules", f"the access rules still refer to {name}", hint)) for name in names]
+
+
+class _StaleReferences:
+    """Finds what still refers to the `removed` members. Its hints name a successor with the same name, if any."""
+
+    def __init__(self, directory: MemberDirectory, removed: Sequence[Member]) -> None:
+        self._directory = directory
+        self._mesh = directory.mesh_name
+        self._settings = directory.facts.settings
+        self._removed = {member.key: member for member in removed}
+        self._staying = {each.record.name: each for key, each in directory.members.items() if key not in self._removed}
+
+    def rules(self, facts: MeshFacts) -> Iterator[Problem]:
+        """Warn if the rules name a removed member. Lists all stale names, because reapplying rebinds them all."""
+        signed = rules_of(self._settings.rules.setting)
+        if not signed.names:
+            return
+
+        hosts = [each for each in known_entities(facts) if each.kind in (Kind.MEMBER, Kind.DEVICE)]
+        hosts += expired_hosts(self._directory.inventory)
+        # `via` has the nodes through which a host is reached: a member itself, or the peers of a device.
+        staying = [each for each in hosts if each.via.isdisjoint(self._removed)]
+        stale = stale_names(signed, staying)
+        if stale == stale_names(signed, hosts):
+            return
+
+        taken = {name for each in staying for name in (each.name, each.alias)}
+        command = f"`{command_to_rebind(self._mesh)}`"
+        missing = ", ".join(name for name in stale if name not in taken)
+        if missing:
+            edit = f"`smeg-cli rules edit {self._mesh}`"
+            hint = f"remove {missing} from the rules with {edit}; or, once a replacement has joined, run {command} here"
+        else:
+            hint = f"to bind the rules to the new {', '.join(stale)}, run {command} here"
+        message = f"the access rules refer to the old {', '.join(stale)}, and do not apply to a replacement"
+        yield Problem("stale-rules", message, hint)
+
+    def tags(self) -> Iterator[Problem]:
+        for old in self._removed.values():
+            name = old.record.name
+            new = self._staying.get(name)
+            if new is None:
+                continue
+            lost = sorted(without_owner(self._settings.tags_of(old)) - self._settings.tags_of(new))
+            if lost:
+                command = f"smeg-cli grant {self._mesh} {name} --tag {' --tag '.join(lost)}"
+                message = f"the new {name} lacks tags that the old one had: {', '.join(lost)}"
+                yield Problem("stale-tags", message, f"to give it these tags, run `{command}` here")
+
+    def dns_records(self) -> Iterator[Problem]:
+        for record in self._settings.dns_records.by_key.values():
+            hosts = (each.host for each in record.servers if not isinstance(each.host, SubnetHost))
+            old = [self._removed[key].record.name for key in hosts if key in self._removed]
+            if not old:
+                continue
+
+            name = full_name(record.key, f"{self._mesh}.{DEFAULT_ZONE}") if "." in record.key else record.key
+            kind = "split DNS domain" if record.is_forwarded else "DNS record"
+            command = f"`{self._command_to_replace(record, name)}`"
+            if all(each in self._staying for each in old):
+                hint = f"to point it to the new {old[0]}, run {command} here"
+            else:
+                remove = shlex.join(("smeg-cli", "name", "remove", self._mesh, name))
+                hint = f"remove it with `{remove}`; or, once a replacement has joined, run {command} here"
+            yield Problem("stale-name", f"the {kind} {name} still points to the old {old[0]}", hint)
+
+    def services(self) -> Iterator[Problem]:
+        for service in self._settings.service_addresses.values():
+            old = [self._name_of(key) for key in service.providers if key in self._removed]
+            if not old:
+                continue
+
+            # `name add` refuses a provider that was removed earlier.
+            known = [key for key in service.providers if key in self._removed or key in self._directory.with_hidden]
+            has_others = len(known) > len(old)
+            command = f"`{self._command_to_redefine(service, known)}`"
+            if all(each in self._staying for each in old):
+                hint = f"to let the new {old[0]} serve it, run {command} here"
+            elif has_others:
+                hint = f"once a replacement has joined, run {command} here; or run it now without {', '.join(old)}"
+            else:
+                remove = shlex.join(("smeg-cli", "name", "remove", self._mesh, service.name))
+                hint = f"remove it with `{remove}`; or, once a replacement has joined, run {command} here"
+            role = "its only provider" if len(known) == 1 else "a provider"
+            yield Problem("stale-name", f"the service {service.name} still has the old {old[0]} as {role}", hint)
+
+    def _command_to_redefine(self, service: ServiceAddress, providers: Sequence[NodeKey]) -> str:
+        words = ["smeg-cli", "name", "add", self._mesh, service.name]
+        for key in providers:
+            words += ["--served-by", self._name_of(key)]
+        for port in service.port_texts:
+            words += ["--port", port]
+        if service.check_path:
+            words += ["--check", service.check_path]
+        return shlex.join((*words, "--replace"))
+
+    def _command_to_replace(self, record: DnsRecord, name: str) -> str:
+        first, *others = (each.text(self._name_of) for each in record.servers)
+        words = ["smeg-cli", "name", "forward" if record.is_forwarded else "add", self._mesh, name, first]
+        if others:
+            words += ["--second", *others]
+        if record.forwarding.site:
+            words += ["--site", record.forwarding.site]
+        return shlex.join((*words, "--replace"))
+
+    def _name_of(self, key: NodeKey) -> str:
+        member = self._removed.get(key) or self._directory.with_hidden.get(key)
+        return member.record.name if member is not None else "SERVER"

@@ -1,0 +1,226 @@
+"""Signs this node's annexes in one mesh. An annex is a signed document beside the record: a label and a body.
+
+Background tasks `set` the bodies, and the routing code supplies the route advertisements. `publisher.py` has the
+changed annexes signed and commits them. Nothing is signed before the first `AdvertisementsChanged`. After a restart the
+node waits longer, because it would otherwise withdraw routes that it has not relearned yet.
+
+Annexes share the sequence counter of the node's record. A withdrawn annex stays as a tombstone with an empty body. To
+collect tombstones, the node raises the record's `floor` (the lowest valid counter) and re-signs the live annexes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from actors.mesh.record import OwnRecordWriter
+from smeg import messages as m
+from smeg.documents.annexes import MAX_ANNEXES, Annex, read_annex, seal_annex
+from smeg.documents.keys import NodeKey, Secret
+from smeg.documents.records import MAX_COUNTER
+from smeg.errors import LocalError, Problem
+from smeg.model.addressing import ipv4, seniority
+from smeg.model.devices.evictions import LABEL as EVICTED
+from smeg.model.routes import exit_chains, lan_addresses, shares, withheld_offers
+from smeg.model.routes.advertisement_budget import select_advertisements
+from smeg.model.routes.advertisement_labels import annex_bodies as bodies_of_advertisements
+from smeg.model.timeouts import RESTART_DELAY
+from smeg.problems.routes import TOO_MANY_ROUTES
+
+MIN_INTERVAL = 0.1
+"""Seconds between two batches of signed annexes."""
+CONFLICT_DELAY = 1.0
+"""Seconds to wait after seeing a newer annex of this node that this daemon did not sign. A second daemon may run with a
+copy of the state, and the two must not race."""
+MAX_TOMBSTONES = 64
+"""Withdrawn labels that are kept before they are garbage-collected."""
+MAX_LIVE_ANNEXES = MAX_ANNEXES - MAX_TOMBSTONES
+"""Annexes with a body. Other nodes store at most `MAX_ANNEXES`, including tombstones."""
+
+
+def non_route_bodies(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
+    """By label, the non-empty bodies with the routing state other than routes."""
+    bodies = {
+        ipv4.LABEL: ipv4.encode_number(advertised.number) if advertised.number else b"",  # Its IPv4 host number.
+        # Even an empty list of subnets asks all members to have IPv4 addresses.
+        shares.LABEL: shares.annex_body(advertised.shares) if advertised.shares or advertised.ipv4_for_all else b"",
+        seniority.LABEL: seniority.body(advertised.held_for),  # How long this node has held disputed addresses.
+        exit_chains.LABEL: exit_chains.body(advertised.chain),  # Its upstream exit nodes.
+        # The prefixes that it cannot forward to.
+        withheld_offers.LABEL: withheld_offers.body(advertised.withheld, advertised.impaired, advertised.unserved),
+        lan_addresses.LABEL: lan_addresses.body(advertised.lan_addresses),
+    }
+    return {label: body for label, body in bodies.items() if body}
+
+
+class OwnAnnexes:
+    """Collects the wanted annex bodies, and decides when to sign them. `identity` is the secret key of this `node`."""
+
+    def __init__(self, mesh: str, node: NodeKey, identity: Secret) -> None:
+        self._mesh = mesh
+        self._node = node
+        self._identity = identity
+        self._writer: AnnexWriter | None = None
+        self._bodies: dict[str, bytes] = {}
+        """By label, the bodies that were `set`."""
+        self._routing_state: m.AdvertisementsChanged | None = None
+        self._replicated: Mapping[str, Annex] = {}
+        """This node's annexes as the local replica of the mesh's documents has them."""
+        self.has_changes = False
+        self._sign_at = 0.0
+        self._routes_left_out = 0
+
+    def begin(self, record: OwnRecordWriter, on_disk: Iterable[Annex], now: float) -> None:
+        self._writer = AnnexWriter(self._mesh, self._identity, record, on_disk)
+        self._writer.merge(self._replicated.values())
+        self._resume_evictions(self._writer)
+        self._sign_at = now if self._writer.empty else now + RESTART_DELAY
+
+    def set_advertisements(self, message: m.AdvertisementsChanged) -> None:
+        self._routing_state = message
+        self.has_changes = True
+
+    def merge_replica(self, message: m.FactsChanged, now: float) -> bool:
+        """Merge this node's annexes from the replica. Returns whether any is newer than what this daemon has signed."""
+        before = self._replicated
+        self._replicated = message.facts.annexes.get(self._node, {})
+        if self._writer is None or self._replicated is before:
+            return False
+        has_newer = self._writer.merge(self._replicated.values())
+        if has_newer:
+            self.has_changes = True
+            self._sign_at = max(self._sign_at, now + CONFLICT_DELAY)
+            self._resume_evictions(self._writer)
+        return has_newer
+
+    def _resume_evictions(self, writer: AnnexWriter) -> None:
+        """Restore the list of devices that this node has evicted, which is stored only in its annex."""
+        self._bodies[EVICTED] = self.body(EVICTED) or writer.body(EVICTED)
+
+    def body(self, label: str) -> bytes:
+        return self._bodies.get(label, b"")
+
+    def set(self, label: str, body: bytes) -> None:
+        """Publish this body under a label. An empty body withdraws the annex."""
+        if body != self.body(label):
+            self._bodies[label] = body
+            self.has_changes = True
+
+    def fits(self, label: str, body: bytes) -> bool:
+        """Whether this body is small enough for an annex, even with the longest counter."""
+        try:
+            seal_annex(self._mesh, self._node, label, MAX_COUNTER, body, self._identity)
+        except LocalError:
+            return False
+        return True
+
+    @property
+    def has_unsigned_bodies(self) -> bool:
+        """Whether the next `sign_changes` has to sign a body that was `set`."""
+        if self._writer is None or self.next_signing_at() is None:
+            return False
+        return any(body != self._writer.body(label) for label, body in self._bodies.items())
+
+    def next_signing_at(self) -> float | None:
+        """When to call `sign_changes`. None if nothing has changed, or before `begin` and `set_advertisements`."""
+        is_ready = self._writer is not None and self._routing_state is not None
+        return self._sign_at if is_ready and self.has_changes else None
+
+    def sign_changes(self, now: float) -> tuple[bytes, ...]:
+        """Sign the annexes that differ from the newest ones. Call this only when `next_signing_at` has come."""
+        advertised = self._routing_state
+        assert self._writer is not None and advertised is not None
+        self.has_changes = False
+        bodies = {label: body for label, body in self._bodies.items() if body} | non_route_bodies(advertised)
+
+        # The routes get the annexes that are left.
+        routes = advertised.advertisements
+        certificates_of_bridges = advertised.foreign_proofs
+        chosen = select_advertisements(self._mesh, routes, certificates_of_bridges, MAX_LIVE_ANNEXES - len(bodies))
+        self._routes_left_out = chosen.left_out
+        bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
+
+        documents = self._writer.sign_changes(bodies)
+        if documents:
+            self._sign_at = now + MIN_INTERVAL
+        return documents
+
+    def problems(self) -> list[Problem]:
+        problems = list(self._writer.problems) if self._writer is not None else []
+        if self._routes_left_out:
+            message = f"this node has too many routes to advertise in the mesh: {self._routes_left_out} are left out"
+            problems.append(TOO_MANY_ROUTES.problem(message))
+        return problems
+
+
+class AnnexWriter:
+    """Diffs the wanted bodies against the newest annexes, and signs the changes. `record` has the counter and floor."""
+
+    def __init__(self, mesh: str, identity: Secret, record: OwnRecordWriter, on_disk: Iterable[Annex] = ()) -> None:
+        self._mesh = mesh
+        self._identity = identity
+        self._record = record
+        self._newest: dict[str, Annex] = {}
+        """By label, on disk or about to be saved. Includes tombstones."""
+        self.problems: list[Problem] = []
+        """One for each wanted annex that cannot be signed."""
+        self.merge(on_disk)
+
+    @property
+    def empty(self) -> bool:
+        return not any(annex.body for annex in self._newest.values())
+
+    def body(self, label: str) -> bytes:
+        return self._newest[label].body if label in self._newest else b""
+
+    def merge(self, annexes: Iterable[Annex]) -> bool:
+        """Add existing annexes of this node. Returns whether any has a new label, or replaces an older one."""
+        has_newer = False
+        for annex in annexes:
+            newest = self._newest.get(annex.label)
+            is_newer = newest is None or annex.order > newest.order
+            if is_newer and annex.counter >= self._record.floor:
+                self._newest[annex.label] = annex
+                self._record.raise_counter(annex.counter)
+                has_newer = True
+        return has_newer
+
+    def sign_changes(self, bodies: Mapping[str, bytes]) -> tuple[bytes, ...]:
+        """Sign annexes and tombstones so that exactly `bodies` are in effect. Publish the result in its order."""
+        assert len(bodies) <= MAX_LIVE_ANNEXES
+        wanted = self._filter_valid(bodies)
+        unwanted = sorted(self._newest.keys() - wanted.keys())
+        documents = [self._sign(label, b"") for label in unwanted if self.body(label)]
+
+        rewrite_all = len(unwanted) > MAX_TOMBSTONES
+        if rewrite_all:
+            # Other nodes drop annexes below the floor when they get the record that raises it. That record is published
+            # after the annexes that are written here.
+            self._record.raise_floor(self._record.counter + 1)
+            for label in unwanted:
+                del self._newest[label]
+
+        for label, body in wanted.items():
+            if rewrite_all or self.body(label) != body:
+                documents.append(self._sign(label, body))
+        return tuple(documents)
+
+    def _sign(self, label: str, body: bytes) -> bytes:
+        node = self._record.certified.node
+        counter = self._record.next_counter()
+        document = seal_annex(self._mesh, node, label, counter, body, self._identity)
+        self._newest[label] = read_annex(document)
+        return document.raw
+
+    def _filter_valid(self, bodies: Mapping[str, bytes]) -> dict[str, bytes]:
+        """Return the bodies that are valid as annexes, and set `problems` for the others."""
+        wanted: dict[str, bytes] = {}
+        self.problems = []
+        for label, body in bodies.items():
+            try:
+                if self.body(label) != body:
+                    # A trial signature with the longest counter checks the label and the size.
+                    seal_annex(self._mesh, self._record.certified.node, label, MAX_COUNTER, body, self._identity)
+                wanted[label] = body
+            except LocalError as error:
+                self.problems.append(error.problem)
+        return wanted

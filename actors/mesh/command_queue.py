@@ -1,0 +1,89 @@
+"""Queues and runs the user's commands for one mesh, one at a time.
+
+A handler (`command_handlers.py`) returns a `Change`, which `changes.py` saves, publishes and acknowledges. A command
+starts only when all earlier local changes are on disk and in this node's view of the mesh (`directory`), or have
+failed. So a handler can read, modify and sign a value without a guard of its own.
+
+The queue never waits for another machine. `grant` completes when this node offers the new certificate, and `rotate-key`
+when it requests one. `test-ports` and `ask-peer` reply asynchronously. Only `leave-mesh` may wait for members, and the
+commands behind it would be refused anyway.
+"""
+
+from __future__ import annotations
+
+from actors.mesh.admin import admins, evicting, forgetting, invitations, ipv4_setting, owned_machines
+from actors.mesh.admin.dns_records import DnsRecordCommands
+from actors.mesh.behaviours import Behaviours
+from actors.mesh.command_handlers import handler_for
+from actors.mesh.rejoining import join_again
+from smeg import messages as m
+from smeg.commands.catalogue import find
+from smeg.commands.devices import ASK_PEER
+from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, TEST_PORTS
+from smeg.errors import LocalError
+from smeg.util.core import Message
+from smeg.util.schedule import Schedule
+
+HANDLER_MODULES = (admins, evicting, forgetting, invitations, ipv4_setting, owned_machines)
+"""Imported only to register their handlers. `behaviours.py` imports the other modules with handlers."""
+MAX_WAITING = 256
+
+
+class CommandQueue:
+    """`behaviours` has this node's background tasks in the mesh, and the objects that handle commands."""
+
+    def __init__(self, behaviours: Behaviours) -> None:
+        self._behaviours = behaviours
+        self._context = behaviours.context
+        self._waiting = behaviours.context.waiting_requests
+
+    def add(self, request: m.Request) -> list[Message]:
+        if len(self._waiting) >= MAX_WAITING:
+            error = LocalError("busy", "too many commands are waiting for the disk", "try again in a moment")
+            return [m.Reply(request.request_id, problem=error.problem)]
+        self._waiting.append(request)
+        return []
+
+    def poll_next_due(self, schedule: Schedule) -> bool:
+        """Whether to call `run_next` now. An inactive mesh refuses every request, so nothing has to wait."""
+        if not self._waiting:
+            return False
+        if self._context.lifecycle.active and self._has_to_wait(self._waiting[0], schedule):
+            return False
+        schedule.acted = True  # The caller's `act` then runs again, for the next request.
+        return True
+
+    def _has_to_wait(self, request: m.Request, schedule: Schedule) -> bool:
+        if self._context.has_pending_change(schedule.now):
+            return True
+        return request.command == LEAVE_MESH.name and self._behaviours.leaving.poll_must_wait(schedule)
+
+    def run_next(self, now: float) -> list[Message]:
+        request = self._waiting.popleft()
+        try:
+            return self._run(request, now)
+        except LocalError as error:
+            return [m.Reply(request.request_id, problem=error.problem)]
+
+    def _run(self, request: m.Request, now: float) -> list[Message]:
+        behaviours = self._behaviours
+        lifecycle = self._context.lifecycle
+        committer = self._context.committer
+        if not lifecycle.active:
+            raise LocalError("mesh-not-ready", f"{committer.stored.name} is {lifecycle.state.value}", "try again soon")
+        command = find(request.command, request.arguments)
+        if "documents" in command.requires and self._context.directory.is_catching_up:
+            message = f"this node is still receiving the documents of {committer.stored.name}"
+            raise LocalError("mesh-not-ready", message, "try again in a few seconds")
+        # These three commands talk to other members, and send their own replies.
+        if command is ASK_PEER:
+            behaviours.remote_devices.begin(request, now)
+            return []
+        if command is TEST_PORTS:
+            return behaviours.role.test_ports(request, now)
+        if command is JOIN_MESH:
+            return join_again(behaviours.context, behaviours.role, behaviours.membership, behaviours.contacts, request)
+        dns_commands = DnsRecordCommands(self._context, request.dns_zone, request.mesh_zones, behaviours.renewer)
+        handler = handler_for(command, self._context, (*behaviours.with_commands, dns_commands))
+        committer.commit(handler(request.arguments), request.request_id)
+        return []

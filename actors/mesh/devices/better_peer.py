@@ -1,0 +1,40 @@
+"""Finds publicly reachable peers for a new device or a join code, when this node is a client or behind NAT."""
+
+from __future__ import annotations
+
+from actors.mesh.directory import MemberDirectory
+from smeg.documents.certificates import Role
+from smeg.documents.endpoints import is_private, may_be_public_ipv4
+from smeg.documents.records import Member, Record
+from smeg.model.membership.role_reasons import CHOSEN, METERED, UNTESTED
+
+
+def better_peer(directory: MemberDirectory, own: Record, can_serve: bool = True) -> str:
+    """The name of the first permanent one of the `better_peers`. Empty if there is none."""
+    return next((each.record.name for each in better_peers(directory, own, can_serve) if not each.is_temporary), "")
+
+
+def better_peers(directory: MemberDirectory, own: Record, can_serve: bool = True) -> list[Member]:
+    """The online peers that are easier to reach than this node, or all suitable ones if this node refuses connections
+    (not `can_serve`). Public peers come first, then older certificates."""
+    peers = [each for each in directory.members.values() if each.key != directory.own and _is_suitable(directory, each)]
+    # `client` is the reason for being a client, and empty for a peer. These reasons are not failed tests.
+    is_reachable = own.diallable and own.client in ("", CHOSEN, METERED, UNTESTED)
+    if can_serve and is_reachable:
+        if not all(is_private(endpoint.host) for endpoint in own.wireguard):
+            return []
+        peers = [each for each in peers if is_public(each)]
+    return sorted(peers, key=lambda each: (not is_public(each), each.certified.serial, each.key))
+
+
+def _is_suitable(directory: MemberDirectory, member: Member) -> bool:
+    return is_diallable_peer(member) and not member.is_ephemeral and directory.is_up(member.key)
+
+
+def is_diallable_peer(member: Member) -> bool:
+    record = member.record
+    return member.role is Role.PEER and record.diallable and not record.client and bool(record.wireguard)
+
+
+def is_public(member: Member) -> bool:
+    return any(may_be_public_ipv4(endpoint.host) for endpoint in member.record.wireguard)

@@ -1,0 +1,293 @@
+"""Handles the commands that add, renew, disable and remove this peer's devices (`Device`).
+
+The list of devices is saved first, as `statics`. Then it is gossiped in an annex, and the devices are added to the
+WireGuard interface. A device without `details` comes from the command `export --static`. A device may have a backup
+peer (`spare`), and a `proof` that its key holder has chosen this peer. It `is_listed` if it fits into the first annex
+of devices. A request is `remote` if an admin has sent it from another node.
+"""
+
+from __future__ import annotations
+
+from typing import TypeVar
+from unicodedata import normalize
+
+from actors.mesh.changes import Change
+from actors.mesh.command_handlers import method_handles
+from actors.mesh.context import MeshContext
+from actors.mesh.devices.backup_peers import describe_backup_peer, with_backup_peer
+from actors.mesh.devices.better_peer import better_peer
+from actors.mesh.devices.device_files import check_takes_no_name, prepare_config, with_config_file
+from actors.mesh.devices.device_identity import (
+    access_of_new,
+    admin_action,
+    change_tags,
+    with_address,
+    with_verified_key,
+)
+from actors.mesh.devices.device_renewal import carry_over, inherit_details
+from actors.mesh.devices.served_devices import ServedDevices
+from actors.mesh.lookup import resolved_tags, tags_for_new_machine
+from smeg.commands import devices as commands
+from smeg.commands.devices import AddDeviceRequest, AddedDevice, AddStaticRequest, DeletedDevice, SwitchedDevice
+from smeg.documents.addresses import overlay_address, overlay_prefix
+from smeg.documents.certificates import CERTIFICATE_LIFETIME, Role
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.errors import LocalError
+from smeg.model.addressing.ipv4 import exported_device_address
+from smeg.model.devices import device_list
+from smeg.model.devices.details import AdminAction, DeviceDetails
+from smeg.model.devices.device_list import NEVER, Device, backup_peer_of, still_valid, with_device, without_device
+from smeg.model.devices.numbers import address_in_file
+from smeg.problems.clock_check import utc_text
+from smeg.util.core import Message
+from smeg.util.dns_labels import label_or_text
+from smeg.util.replacing import replace
+
+_PEERS_SHOWN = 8
+_R = TypeVar("_R", AddedDevice, DeletedDevice, SwitchedDevice)
+_AFTER_RESTORE = (
+    "no member has answered since this peer was restored, so the backup's devices now replace any newer list: check "
+    "`smeg-cli device list` for devices that were added, changed or removed after the backup"
+)
+
+
+def _may_lack_devices(context: MeshContext) -> bool:
+    """Whether this node's devices are those of a backup, and no member has had a chance to supply newer ones."""
+    stored = context.committer.stored
+    return bool(stored.copied_devices) and stored.awaits_member
+
+
+def _devices_to_publish(context: MeshContext) -> tuple[Device, ...]:
+    """The backup's list keeps its expired and evicted devices until a member has answered. Signed anew, it would
+    supersede a newer list."""
+    annexes = context.directory.facts.annexes.get(context.directory.own, {})
+    if _may_lack_devices(context) and device_list.LABEL in annexes:
+        return device_list.published_devices(annexes)
+    return context.committer.stored.statics
+
+
+class DeviceCommands:
+    """Changes the list of this peer's devices: plain WireGuard clients, such as phones, that run no daemon."""
+
+    def __init__(self, context: MeshContext, served: ServedDevices) -> None:
+        self._context = context
+        self._served = served
+        self._committer = context.committer
+        self._labels: frozenset[str] = frozenset()  # Of the last annexes, so that obsolete ones are withdrawn.
+
+    def announce(self) -> list[Message]:
+        """Publish the saved devices, and request tunnels for them."""
+        devices = self._committer.stored.statics
+        wanted = device_list.encode_annexes(_devices_to_publish(self._context))
+        for label in sorted(self._labels | wanted.keys()):
+            self._context.publisher.annexes.set(label, wanted.get(label, b""))
+        self._labels = frozenset(wanted)
+        return [self._served.serve(devices)]
+
+    @method_handles(commands.ADD_STATIC)
+    def add_static(self, arguments: AddStaticRequest) -> Change[AddedDevice]:
+        publisher = self._context.publisher
+        wall = self._context.wall()
+        # A member may stay after its certificate has expired.
+        until = publisher.certified.expires if publisher.certified.expires > wall else wall + CERTIFICATE_LIFETIME
+        lifetime = arguments.get("expires") or device_list.LIFETIME
+        expires = min(wall + lifetime, until)
+        others, added = self._new_device(arguments, expires)
+        if not added.is_listed:
+            message = f"this peer already has {len(others)} devices, and no room for another from `export --static`"
+            raise LocalError("too-many-static", message, "use `smeg-cli device add`, or another peer")
+        return self._save_new(others, added)
+
+    @method_handles(commands.ADD_DEVICE)
+    def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
+        others, added = self._new_device(arguments, self._expiry(arguments, default=NEVER))
+        details = self._details(added, arguments)
+        added = replace(added, details=with_address(self._context, details, added.is_listed))
+        if arguments.get("remote"):  # That admin signs the tags itself.
+            return self._save_new(others, added)
+
+        new = tags_for_new_machine(self._context, arguments)
+        documents, _ = change_tags(self._context, self._context.directory.own, added, new.tags)
+        change = self._save_new(others, added, documents)
+        assert change.response is not None
+        return replace(change, response={**change.response, **access_of_new(self._context, new)})
+
+    @method_handles(commands.PREPARE_DEVICE)
+    def prepare(self, arguments: commands.PrepareDeviceRequest) -> Change[commands.PreparedDevice]:
+        existing = self._own_device(arguments.get("name", "")) if arguments.get("renew") else None
+        self._check_is_peer(label_or_text(arguments.get("name", "")))
+        return Change(response=prepare_config(self._context, arguments, existing))
+
+    @method_handles(commands.RENEW_DEVICE)
+    def renew(self, arguments: commands.RenewDeviceRequest) -> Change[AddedDevice]:
+        context = self._context
+        old = self._own_device(arguments["name"])
+        self._check_is_peer()
+        if arguments.get("replaces") not in (None, wireguard_text(old.wireguard)):
+            message = f"nothing was changed: {old.name} has got a new file meanwhile"
+            raise LocalError("device-changed", message, "to revoke that file too, run this again")
+
+        expires = self._expiry(arguments, default=NEVER if arguments.get("never_expires") else old.expires)
+        remaining = without_device(self._committer.stored.statics, old.name)
+        others, new = self._append(remaining, old.name, arguments["wireguard"], expires)
+        if new.wireguard == old.wireguard:
+            raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
+
+        new = replace(new, is_listed=new.is_listed and old.is_listed)  # The IPv4 address that it keeps depends on this.
+        new = replace(new, details=inherit_details(context, self._details(new, arguments, old), old))
+        documents = () if arguments.get("remote") else carry_over(context, old, new, resolved_tags(context, arguments))
+        return self._save_new(others, new, documents)
+
+    def _expiry(self, arguments: AddDeviceRequest, default: int) -> int:
+        lifetime = arguments.get("expires")
+        return self._context.wall() + lifetime if lifetime else default
+
+    def _details(self, device: Device, arguments: AddDeviceRequest, renewed: Device | None = None) -> DeviceDetails:
+        """The details that follow from the arguments, without an IPv4 address. Raises `LocalError`."""
+        typed = normalize("NFC", arguments["name"]).strip()
+        typed_name = typed if typed != device.name and typed.isprintable() else ""
+        uses_exit = arguments.get("exit", False)
+        is_remote = arguments.get("remote", False)
+        details = DeviceDetails(device.wireguard, exit=uses_exit, typed_name=typed_name, remote=is_remote)
+        details = replace(details, key_made=admin_action(self._context, arguments))
+        details = with_verified_key(self._context, details, arguments.get("proof"))
+        details = with_backup_peer(self._context, details, arguments.get("spare"), renewed)
+        return with_config_file(self._context, details, arguments)
+
+    def _new_device(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[list[Device], Device]:
+        self._check_is_peer()
+        name = label_or_text(arguments["name"])
+        directory = self._context.directory
+        directory.facts.settings.dns_records.check_is_free(name, directory.mesh_name)
+        others, new = self._append(self._committer.stored.statics, name, arguments["wireguard"], expires)
+        check_takes_no_name(self._context, new)
+        return others, new
+
+    def _append(self, devices: tuple[Device, ...], name: str, key: str, expires: int) -> tuple[list[Device], Device]:
+        """The unexpired `devices`, and the new one. Raises `LocalError` if they cannot be published."""
+        *others, new = with_device(devices, name, key, self._context.wall(), expires)  # It appends the new one.
+        is_rotating_key = self._committer.stored.planned is not None
+        if is_rotating_key:
+            message = "this node is replacing its WireGuard key, so the file of the device would name the old key"
+            raise LocalError("key-changing", message, "try again when an admin's daemon has signed the new key")
+        if new.wireguard in self._context.facts.evicted_devices:
+            raise LocalError("key-taken", "an admin has evicted the device with this key", "make another key")
+
+        listed = [each for each in (*others, new) if each.is_listed]
+        fits = self._context.publisher.annexes.fits(device_list.LABEL, device_list.body(listed))
+        return others, replace(new, is_listed=fits and len(listed) <= device_list.MAX_LISTED)
+
+    def _save_new(self, others: list[Device], new: Device, documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
+        mesh = self._context.mesh
+        publisher = self._context.publisher
+        self._context.expired_devices.pop(new.name, None)
+        response: AddedDevice = {
+            "name": new.name,
+            "address": str(overlay_address(mesh, new.wireguard)),
+            "ipv4": str(address_in_file(new) or exported_device_address(mesh, new.wireguard)),
+            "prefix": str(overlay_prefix(mesh)),
+            "expires": new.expires,
+            "endpoints": [str(endpoint) for endpoint in publisher.record.wireguard],
+            "remarks": [],
+            "changed": True,
+        }
+
+        members = self._context.directory.members
+        backup = backup_peer_of(new, members)
+        if backup is not None:
+            response["spare"] = describe_backup_peer(members[backup])
+
+        # After an error, the saved key would stay without its file.
+        return replace(self._save_devices((*others, new), response), documents=documents, annexes_may_fail=True)
+
+    @method_handles(commands.DELETE_DEVICE)
+    def delete(self, arguments: commands.DeleteDeviceRequest) -> Change[DeletedDevice]:
+        """Unlike `_own_device`, this also finds expired and evicted devices."""
+        before = self._committer.stored.statics
+        name = label_or_text(arguments["name"])
+        if not before:  # A former peer may still remove its devices.
+            self._check_is_peer()
+        devices = without_device(before, name)
+        keys = [wireguard_text(each.wireguard) for each in before if each.name == name]
+        if arguments.get("wireguard") not in (None, *keys):
+            raise LocalError("device-changed", f"{name} has another key", "see `smeg-cli device list`")
+        return self._save_devices(devices, DeletedDevice(name=arguments["name"], changed=True))
+
+    @method_handles(commands.DISABLE_DEVICE)
+    def disable(self, arguments: commands.DeviceArguments) -> Change[SwitchedDevice]:
+        return self._set_disabled(self._own_device(arguments["name"]), disabled=True)
+
+    @method_handles(commands.ENABLE_DEVICE)
+    def enable(self, arguments: commands.EnableDeviceRequest) -> Change[SwitchedDevice]:
+        context = self._context
+        device = self._own_device(arguments["name"])
+        limit = context.facts.settings.limit_of_device(device)
+        if limit.has_ended(context.wall()):
+            message = f"the access of {device.name} expired on {utc_text(limit.ends or 0)}"
+            hint = f"ask an admin to run `smeg-cli grant {context.directory.mesh_name} {device.name} --lasts DURATION`"
+            raise LocalError("device-expired", message, hint)
+        return self._set_disabled(device, disabled=False, action=admin_action(context, arguments))
+
+    def _set_disabled(
+        self, device: Device, disabled: bool, action: AdminAction | None = None
+    ) -> Change[SwitchedDevice]:
+        if device.details is None:
+            message = f"{device.name} is from `export --static`, so it cannot be disabled or enabled"
+            raise LocalError("bad-argument", message, f"give it a new file with `smeg-cli device renew {device.name}`")
+
+        details = device.details.with_disabled(disabled)
+        if device.details.disabled and not disabled:
+            details = replace(details, last_enabled=action)
+        after = replace(device, details=details)
+
+        backup = self._context.directory.members.get(NodeKey(device.details.spare))
+        backup_name = backup.record.name if backup else None
+        response = SwitchedDevice(name=device.name, spare=backup_name, changed=after != device)
+        devices = tuple(after if each is device else each for each in self._committer.stored.statics)
+        return self._save_devices(devices, response)
+
+    def _own_device(self, text: str) -> Device:
+        """The valid device of this node that is called NAME or NAME.PEER. Raises `LocalError`."""
+        context = self._context
+        name = ".".join(map(label_or_text, text.split(".")))
+        for device in still_valid(self._committer.stored.statics, context.wall()):
+            is_match = name in (device.name, f"{device.name}.{context.publisher.record.name}")
+            if is_match and device.wireguard not in context.facts.evicted_devices:
+                return device
+        raise self._no_such_device(name)
+
+    def _no_such_device(self, name: str) -> LocalError:
+        """The error says so if the device belongs to another peer, or has expired."""
+        context = self._context
+        owners = (device.primary_peer or peer for peer, device in context.facts.devices.values() if device.name == name)
+        peers = sorted(context.directory.members[key].record.name for key in owners if key != context.directory.own)
+        if not peers and name in context.expired_devices:
+            message = f"the device {name} expired on {utc_text(context.expired_devices[name])}, and was removed"
+            return LocalError("unknown-static", message, f"give it a new file with `smeg-cli device add {name}`")
+        hint = f"run this on the device's own peer: {', '.join(peers)}" if peers else "see `smeg-cli device list`"
+        return LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
+
+    def _check_is_peer(self, new_device: str | None = None) -> None:
+        """Raise `LocalError` if this node is a client, or publishes no WireGuard endpoint."""
+        publisher = self._context.publisher
+        if publisher.certified.role is not Role.PEER or not publisher.record.wireguard:
+            message = "this node is a client or has no endpoint, so devices cannot connect to it"
+            raise LocalError("static-needs-peer", message, self._hint_to_use_peer(new_device))
+
+    def _hint_to_use_peer(self, new_device: str | None) -> str:
+        directory = self._context.directory
+        if new_device:
+            peer = better_peer(directory, self._context.publisher.record, can_serve=False)
+            if peer:
+                return f"run `smeg-cli device add {directory.mesh_name} {new_device}` on {peer}"
+        peers = sorted(member.record.name for member in directory.members.values() if member.role is Role.PEER)
+        return f"run this on a peer: {', '.join(peers[:_PEERS_SHOWN]) or 'the mesh has none at the moment'}"
+
+    def _save_devices(self, devices: tuple[Device, ...], response: _R) -> Change[_R]:
+        """The response waits for the annexes, because all lists of devices are read from them."""
+        files = self._committer.stored
+        if devices != files.statics:
+            if _may_lack_devices(self._context):
+                response["warning"] = _AFTER_RESTORE
+            files = replace(files, statics=devices, copied_devices=b"")
+        return Change(files=files, response=response, waits_for_annexes=True, on_saved=lambda now: self.announce())

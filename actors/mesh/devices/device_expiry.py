@@ -1,0 +1,73 @@
+"""Saves a device's expiry or eviction to disk, so that no clock change can revive the device.
+
+The peer that added the device deletes it from its saved list (`statics`). A backup peer (`details.spare`) cannot change
+that list, which it reads from an annex. So it saves which listed devices it has seen expire.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from actors.mesh.changes import Change
+from actors.mesh.context import Behaviour, MeshContext
+from smeg import messages as m
+from smeg.model.devices.device_list import NEVER, Device, listed_by_anybody
+from smeg.util.core import Message
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
+
+POLL_SECONDS = 60.0
+"""The wall clock may jump, so it is read at least this often while a device has an expiry. The timer of `MeshFacts`
+would not do: it goes by this host's clock alone, and does not know the devices that are only in this node's files."""
+MAX_REMEMBERED = 1024
+"""Expired devices of other peers. Beyond this number, those that expired first are forgotten."""
+
+
+def remembered_as_expired(context: MeshContext, devices: Iterable[Device]) -> set[bytes]:
+    """The keys of those `devices` that this node, as their backup peer, has seen expire."""
+    remembered = set(context.committer.stored.expired_devices)
+    return {device.wireguard for device in devices if (device.expires, device.wireguard) in remembered}
+
+
+class DeviceExpiry(Behaviour):
+    """`announce` publishes this node's saved devices, and updates their tunnels."""
+
+    def __init__(self, context: MeshContext, announce: Callable[[], list[Message]]) -> None:
+        self._context = context
+        self._announce = announce
+        self._check_at: float | None = 0.0
+        self._annexes = context.directory.facts.annexes
+
+    def update(self, message: Message, now: float) -> None:
+        # A clock change alone triggers no check, because it takes some seconds to learn whether the new time is right.
+        annexes = self._context.directory.facts.annexes
+        if isinstance(message, m.MembersChanged | m.AuthorityChanged) or annexes is not self._annexes:
+            self._annexes = annexes
+            self._check_at = now
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        context = self._context
+        stored = self._context.committer.stored
+        if context.committer.is_writing_files or not schedule.is_due(self._check_at):
+            return []
+        # Take the earlier of this host's time and the members' median: a fast clock must not expire a device for good.
+        wall = min(context.wall(), context.setting_signer.mesh_time())
+        evicted = context.facts.evicted_devices
+        kept = tuple(each for each in stored.statics if each.expires > wall and each.wireguard not in evicted)
+        backed_up = self._devices_backed_up_here()
+
+        waits = [each.expires - wall for each in (*kept, *backed_up) if wall < each.expires < NEVER]
+        self._check_at = schedule.now + min(POLL_SECONDS, *waits) if waits else None
+
+        expired = {(each.expires, each.wireguard) for each in backed_up if each.expires <= wall}
+        remembered = tuple(sorted(expired.union(stored.expired_devices))[-MAX_REMEMBERED:])
+        if (kept, remembered) == (stored.statics, stored.expired_devices):
+            return []
+
+        context.expired_devices |= {each.name: each.expires for each in stored.statics if each.expires <= wall}
+        context.committer.commit(Change(files=replace(stored, statics=kept, expired_devices=remembered), retry=True))
+        return self._announce()  # Remove the tunnels at once, even if the disk is full.
+
+    def _devices_backed_up_here(self) -> list[Device]:
+        listed = listed_by_anybody(self._context.directory.facts.annexes)
+        return [each for each in listed if each.details and each.details.spare == self._context.directory.own]

@@ -1,0 +1,127 @@
+"""Gives the CLI the data for a device's WireGuard config files, and records what the CLI has put into them.
+
+A device has one file for its own peer, and a second one if it has a backup peer, which requests and responses call
+`spare`. The response also suggests a `better_peer` if devices can reach another peer more easily than this one.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from actors.mesh.context import MeshContext
+from actors.mesh.devices.backup_peers import describe_backup_peer, find_backup_peer
+from actors.mesh.devices.better_peer import better_peer
+from smeg.commands.devices import AddDeviceRequest, PreparedDevice, PrepareDeviceRequest
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.errors import LocalError
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.device_list import Device
+from smeg.model.devices.files import FileInputs, FileOptions, best_endpoint
+from smeg.model.membership.name_resolution import names_of
+from smeg.model.membership.precedence import tenure_of
+from smeg.model.settings.tags import GUEST, tags_of_device
+from smeg.util.dns_labels import label_or_text
+from smeg.util.replacing import replace
+
+
+def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: Device | None) -> PreparedDevice:
+    """`old` is the existing device, if it is getting a new key. Raises `LocalError`."""
+    name = old.name if old is not None else label_or_text(arguments.get("name", ""))
+    response: PreparedDevice = {
+        "name": name,
+        "endpoint": best_endpoint(context.publisher.record.wireguard),
+        "spare_id": "",
+        "options": (old.file_options if old is not None else FileOptions()).fields(),
+        "exit": False,
+        "namesakes": _others_with_name(context, name),
+        "warnings": [],
+    }
+    if peer := better_peer(context.directory, context.publisher.record):
+        response["better_peer"] = peer
+    if old is not None:
+        response["wireguard"] = wireguard_text(old.wireguard)
+        response["guest"] = GUEST in tags_of_device(context.directory.own, old, context.facts.settings.merged_states)
+
+    backup_name = arguments.get("spare")  # None keeps the old backup peer, and "" removes it.
+    if old is not None and old.details is not None:
+        response["exit"] = old.details.exit
+        response["warnings"] += _still_blocked_warnings(context, old, has_namesakes=bool(response["namesakes"]))
+        old_backup = NodeKey(old.details.spare)  # Empty if there was none.
+        if backup_name is None and old_backup in context.directory.members:
+            backup_name = node_id(old_backup)
+        elif backup_name is None and old_backup:
+            response["warnings"].append("the spare peer is no longer a member, so there is no second file; see --spare")
+
+    if backup_name:
+        backup = find_backup_peer(context, backup_name, old)
+        response["spare"] = describe_backup_peer(backup)
+        response["spare_id"] = node_id(backup.key)
+        if backup.is_temporary:
+            response["warnings"].append(f"the spare {backup.record.name} is temporary, so its tunnel will expire")
+
+    own = context.directory.members.get(context.directory.own)
+    if own is not None and own.is_temporary:
+        response["warnings"].append(f"the peer {own.record.name} is temporary, so the device loses its access with it")
+    return response
+
+
+def _still_blocked_warnings(context: MeshContext, old: Device, has_namesakes: bool) -> list[str]:
+    """A new key neither enables a disabled device nor extends an expired one."""
+    name = old.name
+    target = f"{name}.{context.publisher.record.name}" if has_namesakes else name
+    warnings = []
+    if old.details is not None and old.details.disabled:
+        warnings.append(f"{name} stays disabled until you run `smeg-cli device enable {target}`")
+    if context.facts.settings.limit_of_device(old).has_ended(context.wall()):
+        warnings.append(f"{name} stays expired until you run `smeg-cli grant {target} --lasts DURATION`")
+    return warnings
+
+
+def _others_with_name(context: MeshContext, name: str) -> list[str]:
+    members = context.directory.members
+    own = context.directory.own
+    peers = (device.primary_peer or peer for peer, device in context.facts.devices.values() if device.name == name)
+    return [
+        *(f"the member {member.record.name}" for member in members.values() if name in names_of(member)),
+        *(f"a device of {members[peer].record.name}" for peer in peers if peer != own),
+    ]
+
+
+def check_takes_no_name(context: MeshContext, new: Device) -> None:
+    """Raises `LocalError` if a new device would take its name from a temporary machine."""
+    facts = context.facts
+    own = context.directory.own
+    tenures = [tenure_of(member) for member in facts.members.values() if new.name in names_of(member)]
+    for peer, device in facts.devices.values():
+        primary_peer = device.primary_peer or peer
+        if device.name == new.name and primary_peer != own:
+            tenures.append(facts.tenure_of_device(peer, device))
+    if not tenures or own not in facts.members:
+        return
+
+    takes_precedence = facts.tenure_of_device(own, new) < min(tenures)
+    if takes_precedence:
+        message = f"the new device would take the name {new.name} from {_others_with_name(context, new.name)[0]}"
+        raise LocalError("name-taken", message, "choose another name")
+
+
+def with_config_file(context: MeshContext, details: DeviceDetails, arguments: AddDeviceRequest) -> DeviceDetails:
+    """Record the inputs of the config files in `details`, whose backup peer must be set already. A request without
+    `domain` describes no file, and records nothing. Raises `LocalError`."""
+    if "domain" not in arguments:
+        return details
+    fields: dict[str, object] = {
+        "domain": arguments["domain"],
+        "networks": () if details.exit else arguments.get("networks", ()),
+        "endpoint": arguments.get("endpoint") or best_endpoint(context.publisher.record.wireguard),
+        "endpoint_addresses": arguments.get("endpoint_addresses", ()),
+    }
+    if "options" in arguments:
+        fields["options"] = {option: value for option, value in arguments["options"].items() if value}
+    if backup := context.directory.members.get(NodeKey(details.spare)):
+        fields |= {"spare_endpoint": best_endpoint(backup.record.wireguard), "spare_address": str(backup.address)}
+    try:
+        return replace(details, file=msgspec.convert(fields, FileInputs))
+    except msgspec.ValidationError as error:
+        raise LocalError("bad-argument", f"cannot add the device: {error}", "use `smeg-cli device add`") from None

@@ -1,0 +1,82 @@
+"""Gives a device what access rules select it by: a verified key, an IPv4 address and tags. Also says who asked."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from actors.mesh.context import MeshContext
+from actors.mesh.lookup import NewTags
+from smeg.commands.devices import AddDeviceRequest, DeviceAccess, EnableDeviceRequest
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey, from_base64_or_empty
+from smeg.errors import LocalError
+from smeg.model.devices.details import AdminAction, DeviceDetails
+from smeg.model.devices.device_list import Device, listed_by_anybody
+from smeg.model.devices.numbers import choose_address
+from smeg.model.devices.proofs import is_proven
+from smeg.model.settings import tags
+from smeg.util.replacing import replace
+
+
+def with_verified_key(context: MeshContext, details: DeviceDetails, text: str | None) -> DeviceDetails:
+    """Check that no other peer lists the new device's key, and add the key holder's proof that the device belongs to
+    this node. `text` is the proof in base64. Raises `LocalError`."""
+    for peer, device in context.facts.listings.get(details.wireguard, ()):  # The peers that publish this key.
+        if peer != context.directory.own:
+            message = f"the device {device.name} of {context.directory.members[peer].record.name} has this key"
+            raise LocalError("key-taken", message, "remove that device first, or make another key")
+    if not text:
+        return details
+    proof = from_base64_or_empty(text)
+    if not is_proven(proof, details.wireguard, context.mesh, node_id(context.directory.own)):
+        raise LocalError("bad-argument", "the proof is not for this key and this node", "use `smeg-cli device add`")
+    return replace(details, proof=proof)
+
+
+def with_address(context: MeshContext, details: DeviceDetails, is_listed: bool = True) -> DeviceDetails:
+    """The details of a new device of this node, with a free IPv4 address. Raises `LocalError`."""
+    directory = context.directory
+    own_saved_devices = context.committer.stored.statics
+    others = (*own_saved_devices, *listed_by_anybody(directory.facts.annexes))
+    network = context.facts.network
+    seed = int.from_bytes(details.wireguard)
+    address = choose_address(context.mesh, network, directory.own, directory.members, others, seed, is_listed)
+    return replace(details, ipv4=str(address), added=context.setting_signer.mesh_time())
+
+
+def admin_action(context: MeshContext, request: AddDeviceRequest | EnableDeviceRequest) -> AdminAction | None:
+    """The record of a request that this peer runs now. None if it is not from an admin."""
+    if request.get("remote"):
+        admin = request.get("admin")
+    elif context.authority.is_admin():
+        admin = node_id(context.authority.admin()[0].key)
+    else:
+        return None
+    return AdminAction(admin, context.setting_signer.mesh_time()) if admin else None
+
+
+def access_of_new(context: MeshContext, new: NewTags) -> DeviceAccess:
+    access = DeviceAccess()
+    if tags.GUEST in new.tags:
+        access["guest"] = True
+    if new.is_guest_inherited:
+        access["guest_inherited"] = True
+    if context.facts.settings.allows_everything:
+        access["unrestricted"] = True
+    return access
+
+
+def change_tags(
+    context: MeshContext, peer: NodeKey, device: Device, requested: Iterable[str], revoke: bool = False
+) -> tuple[tuple[bytes, ...], list[str]]:
+    """Sign the change of the tags of a device that `peer` has added. Returns the documents and the resulting tags.
+    Raises `LocalError`, also if this node is not an admin and something changes."""
+    state = context.directory.setting(tags.device_setting_name(peer, device))
+    before = tags.merged_device_tags(device, state)
+    checked = tags.parse_tags(requested)
+    after = tags.apply_change(before.tags, checked, revoke)
+    # Equal tags are signed again to resolve a conflict, in which a revocation has overruled a concurrent grant.
+    if not checked or (after == before.tags and not before.overruled):
+        return (), sorted(after)
+    value = tags.device_value(device, state, after)
+    return context.setting_signer.sign_change(state, lambda _: value).documents, sorted(after)

@@ -1,0 +1,28 @@
+"""Warns of the devices that lose their access when their peer is removed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from smeg.commands.meshes import DEVICES_LOST
+from smeg.crdt.inventory import Inventory, State
+from smeg.documents.records import Member
+from smeg.errors import Problem
+from smeg.model.settings.setting_kinds import abridged_list
+
+
+def devices_of(inventory: Inventory, peers: Iterable[Member]) -> list[str]:
+    """An expired or forgotten peer's devices count, because they would return with it."""
+    keys = {peer.key for peer in peers}
+    listed = (each for each in inventory.devices.values() if each.state is not State.REMOVED)
+    return sorted(each.name for each in listed if each.peer in keys)
+
+
+def device_losses(inventory: Inventory, peers: Iterable[Member]) -> list[Problem]:
+    if not (names := devices_of(inventory, peers)):
+        return []
+    message = (
+        f"devices lose their access with their peer, even through a spare: {abridged_list(names)} ({len(names)} in all)"
+    )
+    hint = "to replace a server and keep them, run `smeg-cli restore` with its backup at the same IP address instead"
+    return [Problem(DEVICES_LOST, message, hint)]

@@ -1,0 +1,212 @@
+"""Sends an admin's device commands to a peer (`remote_protocol.py`).
+
+A change is confirmed when it has arrived in this node's replica. Only then can this node sign the tags of a new key,
+and move the old key's tags, limit and rules to it. It still does that if the change arrives after the command has timed
+out, because a renewed device would lose them otherwise.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec import Struct
+
+from actors.mesh.changes import Change
+from actors.mesh.context import Behaviour, MeshContext
+from actors.mesh.devices.device_identity import access_of_new, change_tags
+from actors.mesh.devices.device_renewal import carry_over, check_renewable
+from actors.mesh.devices.peer_choice import find_peer
+from actors.mesh.devices.remote_protocol import ID_BYTES, DeviceRequest, RequestVerifier, read_response, remote_command
+from actors.mesh.lookup import resolved_tags, tags_for_new_machine
+from smeg import messages as m
+from smeg.commands import devices as commands
+from smeg.commands import protocol as control_protocol
+from smeg.commands.checking import validate_arguments
+from smeg.commands.declaration import Command
+from smeg.documents.keys import NodeKey, Secret, wireguard_text
+from smeg.documents.records import Member
+from smeg.errors import LocalError, Problem, suppress_codes
+from smeg.messages.remote_replies import MAX_BODY
+from smeg.model.devices.device_list import Device, published_devices
+from smeg.model.settings.tags import GUEST, tags_of_device
+from smeg.util.core import Message
+from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
+from smeg.wire.payloads import PayloadKind, expect, unpack
+
+TIMEOUT_SECONDS = 30.0
+_RESEND_SECONDS = 2.0
+_LATE_CHANGE_SECONDS = 24 * 3600.0
+
+
+class _Call(Struct):
+    """One command in progress. The request is resent until the peer responds, first without and then with a nonce."""
+
+    request: DeviceRequest
+    admin_key: Secret
+    command: Command[Any, Any]
+    arguments: Mapping[str, Any]
+    peer_name: str
+    renewed: Device | None
+    """For a renewal, the device with its old key."""
+    reply_to: int | None
+    """The id of the user's request. None once that has timed out."""
+    deadline: float
+    send_at: float | None = 0.0
+    """When to send the request next: 0 for at once, None for never."""
+    nonce: bytes = b""
+    """From the peer's challenge; empty until that has arrived."""
+    result: dict[str, Any] | None = None
+    """The peer's response, once it has arrived."""
+
+    @property
+    def has_new_key(self) -> bool:
+        return self.command in (commands.ADD_DEVICE, commands.RENEW_DEVICE)
+
+
+class RemoteCommands(Behaviour):
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._verifier = RequestVerifier(context)
+        self._calls: dict[bytes, _Call] = {}
+
+    def begin(self, request: m.Request, now: float) -> None:
+        """Start an `ask-peer`. Raises `LocalError`."""
+        context = self._context
+        command = remote_command(request.arguments["name"])
+        _, admin_key = context.authority.admin()
+        peer = self._usable_peer(request.arguments["node"])
+        arguments = validate_arguments(command, request.arguments["arguments"])
+        resolved_tags(context, arguments)  # Refuse invalid tags before the peer changes anything.
+        renewed = self._renewed(peer.key, arguments) if command is commands.RENEW_DEVICE else None
+        body = control_protocol.encode_request(control_protocol.Command(command.name, arguments))
+        if len(body) > MAX_BODY:
+            raise LocalError("request-too-big", "the request is too large to send", "shorten its arguments")
+
+        sent = DeviceRequest(context.mesh, context.directory.own, peer.key, context.entropy(ID_BYTES), body)
+        self._calls[sent.id] = _Call(
+            request=sent,
+            admin_key=admin_key,
+            command=command,
+            arguments=arguments,
+            peer_name=peer.record.name,
+            renewed=renewed,
+            reply_to=request.request_id,
+            deadline=now + TIMEOUT_SECONDS,
+        )
+
+    def _usable_peer(self, text: str) -> Member:
+        peer = find_peer(self._context, text)
+        name = peer.record.name
+        if not self._context.directory.is_up(peer.key):
+            hint = "try again when it is back; `smeg-cli device remove` locks out a lost device now"
+            raise LocalError("peer-offline", f"the daemon of {name} is offline", hint)
+        return peer
+
+    def _renewed(self, peer: NodeKey, arguments: Mapping[str, Any]) -> Device:
+        old = self._listed(peer, arguments.get("replaces"))
+        if old is None:
+            message = f"nothing was changed: {arguments['name']} has got a new file meanwhile"
+            raise LocalError("device-changed", message, "to revoke that file too, run this again")
+        check_renewable(self._context, peer, old, resolved_tags(self._context, arguments))
+        return old
+
+    def _devices_of(self, peer: NodeKey) -> tuple[Device, ...]:
+        return published_devices(self._context.facts.annexes.get(peer, {}))
+
+    def _listed(self, peer: NodeKey, key: str | None) -> Device | None:
+        return next((each for each in self._devices_of(peer) if wireguard_text(each.wireguard) == key), None)
+
+    def receive(self, sender: NodeKey, payload: bytes) -> list[Message]:
+        """Handle another admin's request to this node, or a peer's challenge or response to a request from here."""
+        with suppress_codes("malformed"):
+            kind, items = unpack(payload)
+            if kind is PayloadKind.DEVICE_REQUEST:
+                return self._verifier.receive(sender, items)
+
+            body_length = ID_BYTES if kind is PayloadKind.DEVICE_CHALLENGE else None  # None allows any length.
+            id_, body = expect(items, ID_BYTES, body_length)
+            call = self._calls.get(id_)
+            if call is None or call.request.peer != sender:
+                return []
+            # A second nonce would let the peer run the command twice.
+            if kind is PayloadKind.DEVICE_CHALLENGE and not call.nonce:
+                call.nonce = body
+                call.send_at = 0.0
+            elif kind is PayloadKind.DEVICE_RESPONSE:
+                answer = read_response(call.command, body)
+                if isinstance(answer, Problem):
+                    return self._fail(call, replace(answer, message=f"on {call.peer_name}: {answer.message}"))
+                call.result = answer
+                call.send_at = None
+        return []
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        out: list[Message] = []
+        for call in list(self._calls.values()):
+            awaits_only_replica = call.result is not None or call.reply_to is None  # Answered, or timed out.
+            if awaits_only_replica and self._has_arrived(call) and not self._context.has_pending_change(schedule.now):
+                out += self._complete(call)
+            elif schedule.is_due(call.deadline):
+                out += self._time_out(call, schedule.now)
+            elif schedule.is_due(call.send_at):
+                call.send_at = schedule.now + _RESEND_SECONDS
+                out.append(call.request.signed(call.nonce, call.admin_key))
+        return out
+
+    def _has_arrived(self, call: _Call) -> bool:
+        """Whether this node's replica shows the effect of the command."""
+        if call.has_new_key:
+            new = self._listed(call.request.peer, call.arguments["wireguard"])
+            return new is not None and new.details is not None
+        if call.command in (commands.DISABLE_DEVICE, commands.ENABLE_DEVICE):
+            should_be_disabled = call.command is commands.DISABLE_DEVICE
+            devices = self._devices_of(call.request.peer)
+            named = (each.details for each in devices if each.name == call.arguments["name"])
+            return all(details and details.disabled == should_be_disabled for details in named)
+        return True
+
+    def _complete(self, call: _Call) -> list[Message]:
+        try:
+            documents, access = self._sign_for_new_key(call) if call.has_new_key else ((), commands.DeviceAccess())
+        except LocalError as error:
+            message = f"{call.peer_name} has the new key, but its tags, expiry and rules were not signed: {error}"
+            hint = "remove the device with `smeg-cli device remove`, and add it again"
+            return self._fail(call, Problem(error.problem.code, message, hint))
+        del self._calls[call.request.id]
+        result = {**(call.result or {}), **access}
+        response = commands.PeerResponse(result=result, changed=result.get("changed", False))
+        self._context.committer.commit(Change(documents=documents, response=response, retry=True), call.reply_to)
+        return []
+
+    def _sign_for_new_key(self, call: _Call) -> tuple[tuple[bytes, ...], commands.DeviceAccess]:
+        context = self._context
+        peer = call.request.peer
+        new = self._listed(peer, call.arguments["wireguard"])
+        assert new is not None, "it has arrived"
+        if call.renewed is None:
+            chosen = tags_for_new_machine(context, call.arguments)
+            documents, _ = change_tags(context, peer, new, chosen.tags)
+            return documents, access_of_new(context, chosen)
+
+        new_tags = resolved_tags(context, call.arguments)
+        old_tags = tags_of_device(peer, call.renewed, context.facts.settings.merged_states)
+        access = commands.DeviceAccess(guest=True) if GUEST in old_tags | new_tags else commands.DeviceAccess()
+        return carry_over(context, call.renewed, new, new_tags, peer), access
+
+    def _time_out(self, call: _Call, now: float) -> list[Message]:
+        may_have_run = bool(call.nonce) and call.command.effect != "read"
+        message = f"{call.peer_name} did not {'confirm the change' if may_have_run else 'answer'} in time"
+        hint = "`smeg-cli device list` shows whether it was made" if may_have_run else "see `smeg-cli status`"
+        out = self._fail(call, Problem("peer-unanswered", message, hint))
+        if may_have_run and call.has_new_key and call.reply_to is not None:
+            # Keep watching the replica, to sign for the new key if the change arrives late.
+            self._calls[call.request.id] = replace(
+                call, reply_to=None, send_at=None, deadline=now + _LATE_CHANGE_SECONDS
+            )
+        return out
+
+    def _fail(self, call: _Call, problem: Problem) -> list[Message]:
+        del self._calls[call.request.id]
+        return [] if call.reply_to is None else [m.Reply(call.reply_to, problem=problem)]

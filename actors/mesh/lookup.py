@@ -1,0 +1,252 @@
+"""Resolves a name, alias, id prefix or mesh address to a node, a device or an owner, for other commands and `identify`.
+
+The *inventory* lists every node and device with access, or that could regain it. Commands can name all, but one that
+`smeg-cli members` omits never shadows one that it shows. An *owner* is the person to whom a machine belongs."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from ipaddress import IPv6Address, ip_address
+from typing import Any, NamedTuple
+
+from actors.mesh.changes import Change
+from actors.mesh.command_handlers import handles
+from actors.mesh.context import MeshContext
+from actors.mesh.directory import MemberDirectory
+from smeg.acl.guests import NON_GUESTS
+from smeg.acl.signed_rules import rules_of
+from smeg.commands.members import IDENTIFY, IdentifyRequest, IdPrefixMatch
+from smeg.commands.values import SHORT_ID_LENGTH
+from smeg.crdt.former_members import former_member_error
+from smeg.crdt.inventory import LAST_RANK, DeviceEntry, Entry, Inventory, State
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.errors import LocalError
+from smeg.model.devices.device_list import Device
+from smeg.model.membership.name_resolution import (
+    Candidate,
+    NameResolver,
+    ambiguous_name_error,
+    canonical,
+    describe_member,
+    names_of,
+    unknown_node,
+)
+from smeg.model.settings import owners
+from smeg.model.settings.tags import GUEST, parse_tags, requested_tags
+
+_DeviceAddress = IPv6Address
+_Match = NodeKey | _DeviceAddress
+
+
+class FoundDevice(NamedTuple):
+    primary_peer: NodeKey
+    device: Device
+
+
+class NewTags(NamedTuple):
+    tags: frozenset[str]
+    is_guest_inherited: bool = False
+    """Whether `guest` is among them only because the owner is a guest."""
+
+
+def matching_nodes(directory: MemberDirectory, text: str) -> list[NodeKey]:
+    """All nodes and admin keys that a text matches, including forgotten and former nodes. Raises `LocalError` if the
+    text is a former member's name that happens to be a prefix of another node's id."""
+    inventory = directory.inventory
+    found = NameResolver(_named_nodes(directory, inventory)).meanings(text)
+    _check_not_stale(directory, inventory, text, found)
+    return found
+
+
+def find_node(directory: MemberDirectory, text: str) -> NodeKey:
+    """The only one of the `matching_nodes`. Raises `LocalError`."""
+    found = matching_nodes(directory, text)
+    _check_unique(directory, directory.inventory, text, found)
+    return found[0]
+
+
+def find_node_or_device(context: MeshContext, text: str) -> NodeKey | FoundDevice:
+    """Like `find_node`, but the text may also name a device. Raises `LocalError`."""
+    directory = context.directory
+    inventory = context.inventory
+    devices = list(inventory.device_candidates())
+    candidates: list[Candidate[_Match]] = [*_named_nodes(directory, inventory), *devices]
+    found = NameResolver(candidates).meanings(text)
+    _check_not_stale(directory, inventory, text, found)
+    _check_unique(directory, inventory, text, found, devices)
+    if not isinstance(found[0], _DeviceAddress):
+        return found[0]
+    entry = inventory.devices[found[0]]
+    return FoundDevice(entry.peer, entry.device)
+
+
+@handles(IDENTIFY)
+def identify(context: MeshContext, arguments: IdentifyRequest) -> Change[IdPrefixMatch]:
+    """Say which other node a text matches by id prefix, for the user to confirm. None if a name or device matches."""
+    directory = context.directory
+    inventory = context.inventory
+    text = arguments["node"]
+    node = find_node_or_device(context, text) if arguments.get("devices") else find_node(directory, text)
+
+    if isinstance(node, FoundDevice) or node == directory.own or _has_name(inventory, node, text):
+        return Change(response={"by_prefix": None})
+    entry = inventory.nodes.get(node)
+    return Change(response={"by_prefix": {"node": node_id(node), "name": entry.name if entry else ""}})
+
+
+def find_member(directory: MemberDirectory, text: str) -> Member:
+    """The member that a text names, even a hidden or quarantined one. Raises `LocalError`."""
+    return as_member(directory, text, find_node(directory, text))
+
+
+def member_at(context: MeshContext, text: str) -> Member | None:
+    """The current member with this IPv6 or IPv4 mesh address. None for any other text, which may still be a name."""
+    try:
+        address = ip_address(text)
+    except ValueError:
+        return None
+    for member in context.directory.all_members().values():
+        if address in (member.address, context.facts.shown_ipv4(member.key)):
+            return member
+    return None
+
+
+def as_member(directory: MemberDirectory, text: str, node: NodeKey) -> Member:
+    """The member that was found for a text. Raises `LocalError` if the node is no longer a member."""
+    if (member := directory.all_members().get(node)) is not None:
+        return member
+    if (entry := directory.inventory.nodes.get(node)) is not None:
+        reason = "leave" if entry.state is State.LEFT else entry.state.value
+        raise former_member_error(entry.name, reason, directory.mesh_name)
+    raise _not_a_member(directory, text, former=node_id(node))
+
+
+def as_known_node(directory: MemberDirectory, text: str, node: NodeKey) -> Member:
+    """Like `as_member`, but it may also be a former member that could return."""
+    entry = directory.inventory.nodes.get(node)
+    return entry.member if entry is not None else as_member(directory, text, node)
+
+
+def _not_a_member(directory: MemberDirectory, text: str, former: str, names: Iterable[str] = ()) -> LocalError:
+    """The error says what became of the former member with the name or id `former`, or else suggests one of `names`."""
+    explanation = directory.former_members.explain(former, directory.mesh_name)
+    return explanation if explanation is not None else unknown_node(text, names=names)
+
+
+def _named_nodes(directory: MemberDirectory, inventory: Inventory) -> Iterable[Candidate[NodeKey]]:
+    """Each known node and admin key once. Those that the inventory lacks have only an id."""
+    # A later candidate replaces an earlier one for the same key.
+    in_order = (
+        *(Candidate(key, node_id(key), (), LAST_RANK) for key in directory.all_known_nodes()),
+        *(Candidate(admin.key, node_id(admin.key), (), State.FORGOTTEN.rank) for admin in directory.admins),
+        *inventory.node_candidates(),
+    )
+    return {each.value: each for each in in_order}.values()
+
+
+def _has_name(inventory: Inventory, node: NodeKey, text: str) -> bool:
+    return node in inventory.nodes and canonical(text) in names_of(inventory.nodes[node].member)
+
+
+def _check_not_stale(directory: MemberDirectory, inventory: Inventory, text: str, found: Collection[_Match]) -> None:
+    """Refuse a former member's name, which may linger in a script, as an id prefix of another node."""
+    is_short = 0 < len(text) < SHORT_ID_LENGTH
+    if not found or not is_short:
+        return
+    is_name = any(isinstance(each, _DeviceAddress) or _has_name(inventory, each, text) for each in found)
+    if not is_name and canonical(text) in directory.former_names():
+        message = f"{canonical(text)!r} was the name of a former member of {directory.mesh_name}"
+        raise LocalError("unknown-node", message, "to name a node by the beginning of its id, give more characters")
+
+
+def _check_unique(
+    directory: MemberDirectory,
+    inventory: Inventory,
+    text: str,
+    found: Collection[_Match],
+    devices: Iterable[Candidate[_Match]] = (),
+) -> None:
+    """Raises `LocalError` unless exactly one match was `found`."""
+    if not found:
+        candidates = (*inventory.node_candidates(), *devices)
+        best_ranked = (each for each in candidates if each.rank == 0)
+        names = (name for each in best_ranked for name in each.names)
+        raise _not_a_member(directory, text, former=text, names=names)
+    if len(found) > 1:
+        raise ambiguous_name_error(text, [_describe(directory, inventory, each) for each in found])
+
+
+def _describe(directory: MemberDirectory, inventory: Inventory, found: _Match) -> str:
+    if isinstance(found, _DeviceAddress):
+        return inventory.devices[found].label
+    if (entry := inventory.nodes.get(found)) is None:
+        return f"{node_id(found)[:SHORT_ID_LENGTH]} (no member)"
+    if entry.state is State.PRESENT:
+        return describe_member(entry.member, directory.is_pruned(found))
+    return f"{entry.label} ({entry.state})"
+
+
+def resolved_tags(context: MeshContext, arguments: Mapping[str, Any]) -> frozenset[str]:
+    """The `tags` of a request, and those of its `owner`, who may have signed in. Raises `LocalError`.
+
+    A person who signs in chooses her own name at the identity provider. So only her id can give her a machine."""
+    tags = requested_tags(arguments)
+    text = arguments.get("owner")
+    if not text:
+        return tags
+
+    id_ = owners.owner_tag(text)
+    names_by_id = dict(sorted(context.inventory.owners(context.wall())))
+    namesakes = [each for each, name in names_by_id.items() if owners.NAMED + name == id_]
+    if arguments.get("revoke"):
+        return tags if owners.is_owner_id(text) else tags.union(namesakes)
+
+    if id_.startswith(owners.SIGNED_IN):
+        if id_ not in names_by_id:
+            raise LocalError("unknown-owner", f"no owner has the id {id_}", "give the person's name to see the id")
+        return parse_tags([*tags, owners.NAME + names_by_id[id_]])
+
+    if namesakes and id_ not in names_by_id:
+        message = f"{names_by_id[namesakes[0]]} is the name of a person who has signed in"
+        hint = f"for that person, give --owner {' or '.join(namesakes)}; for somebody else, choose another name"
+        raise LocalError("ambiguous-owner", message, f"{hint}; {owners.WHO_IS_WHO}")
+    return tags
+
+
+def tags_for_new_machine(context: MeshContext, arguments: Mapping[str, Any]) -> NewTags:
+    """The `resolved_tags` of an invitation or a new device, and `guest` if its `owner` is one. Raises `LocalError`."""
+    found = resolved_tags(context, arguments)
+    if GUEST in found or not arguments.get("owner") or _has_own_use_for_guest_tag(context):
+        return NewTags(found)
+    if _is_guest_owner(context, owners.owner_tag(arguments["owner"])):
+        return NewTags(parse_tags([*found, GUEST]), is_guest_inherited=True)
+    return NewTags(found)
+
+
+def _has_own_use_for_guest_tag(context: MeshContext) -> bool:
+    """Whether the access rules use `tag:guest`, but not `non-guests`. Under such rules, the tag would only give a
+    machine more access."""
+    names = set(rules_of(context.facts.settings.rules.setting).used_names)
+    return f"tag:{GUEST}" in names and NON_GUESTS not in names
+
+
+def _is_guest_owner(context: MeshContext, owner: str) -> bool:
+    """Whether all machines and open invitations of the owner with this id are guests."""
+    inventory = context.inventory
+    machines = [entry for entry in inventory.machines if owner in inventory.tags_of(entry)]
+    are_guests = [_is_guest(inventory, entry) for entry in machines if not entry.state.is_departed]
+    are_guests += (GUEST in token.tags for token in inventory.open_tokens(context.wall()) if owner in token.tags)
+    if not are_guests:
+        # A guest who replaces her only machine stays a guest.
+        are_guests = [_is_guest(inventory, entry) for entry in machines]
+    return bool(are_guests) and all(are_guests)
+
+
+def _is_guest(inventory: Inventory, entry: Entry) -> bool:
+    """Whether a machine has the tag `guest`, or is a device whose peer has it."""
+    if GUEST in inventory.tags_of(entry):
+        return True
+    peer = inventory.nodes.get(entry.peer) if isinstance(entry, DeviceEntry) else None
+    return peer is not None and GUEST in inventory.tags_of(peer)

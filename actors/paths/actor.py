@@ -1,0 +1,15 @@
+"""Runs the negotiation of paths and preshared keys with a mesh's members (`actors.paths.core`) as an actor."""
+
+from __future__ import annotations
+
+from actors.paths.core import Paths
+from actors.runtime.address import ActorKind
+from actors.runtime.base import CoreActor
+
+
+class PathsActor(CoreActor):
+    kind = ActorKind.PATHS
+    core: Paths
+
+    def release(self) -> None:
+        self.emit(self.core.end())

@@ -1,0 +1,16 @@
+"""Runs the path-vector routing of all meshes (`actors.routing_table.core`) as an actor."""
+
+from __future__ import annotations
+
+from actors.routing_table.core import RoutingTable
+from actors.runtime.address import ActorKind
+from actors.runtime.base import CoreActor
+from smeg.errors import Problem
+
+
+class RoutingTableActor(CoreActor):
+    kind = ActorKind.ROUTING
+    core: RoutingTable
+
+    def problems_by_mesh(self) -> dict[str, list[Problem]]:
+        return self.core.problems_by_mesh()

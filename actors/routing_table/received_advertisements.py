@@ -1,0 +1,227 @@
+"""Keeps the verified and filtered route advertisements of one mesh's members, like BGP's Adj-RIB-In after policy.
+
+An advertisement counts if its author is a live member, every hop is signed by a certified member
+(`member_advertisements.py`), and the user's import filter accepts it. For default routes, the policy accepts only the
+configured exit node (`resolve_exit`), and no exit node that uses this one (`find_loops`).
+
+A node that recovers from a failure may still advertise stale routes through other bridges, which could now form a loop.
+So those routes count only after the node has had time to withdraw them.
+
+Only nodes that advertise something are checked, so a change among thousands of members costs little.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from ipaddress import IPv6Network
+
+from actors.routing_table.member_advertisements import GrantInOwnMesh, MemberAdvertisements
+from smeg.documents.addresses import node_id
+from smeg.documents.annexes import Annex
+from smeg.documents.keys import NodeKey
+from smeg.documents.verifier import Verifier
+from smeg.errors import Problem
+from smeg.model.membership.annex_table import annexes_with_label, authors
+from smeg.model.membership.members import Members
+from smeg.model.membership.name_resolution import owner_of_id
+from smeg.model.routes import exit_chains
+from smeg.model.routes.advertised_routes import Advertisement, Advertisements
+from smeg.model.routes.advertisement_labels import advertised, is_for_routes
+from smeg.model.routes.exit_chains import ExitChain
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
+from smeg.model.routes.route_policy import MeshPolicy, matches_exit
+from smeg.model.timeouts import RESTART_DELAY
+from smeg.util.replacing import replace
+
+RECOVERY_DELAY = RESTART_DELAY + 1.0
+"""Seconds before all routes of a node that has come back count again. It withdraws outdated ones after `RESTART_DELAY`,
+and that update takes time to spread."""
+
+
+class ReceivedAdvertisements:
+    """The advertisements in the annexes of all members but `own`.
+
+    After a change, set `members` and `annexes`, then call `resolve_exit`, `find_loops` and `update` in this order."""
+
+    def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
+        self._mesh = mesh
+        self._own = own
+        self._verifier = verifier
+        self.members = Members()
+        self.pruned: frozenset[NodeKey] = frozenset()
+        self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
+        self.chains: Mapping[NodeKey, ExitChain] = {}
+        """The upstream exit nodes of each chained exit node. Empty unless this node is chained, too."""
+        self.looping: frozenset[NodeKey] = frozenset()
+        """The exit nodes that this node is set to use, but that would lead back to it."""
+        self.configured_exit_id = ""
+        """The id of the exit node that the policy names. Empty if it names none, or none was found."""
+        self._verified: dict[NodeKey, MemberAdvertisements] = {}
+        self._usable_by_node: dict[NodeKey, Advertisements] = {}
+        self._recovered: dict[NodeKey, float] = {}
+        """The nodes that have come back, and when all of their routes count again."""
+        self.certificates_changed = False
+        """Whether any member's certificates for hops in other meshes have changed. The caller resets this."""
+
+    def set_pruned(self, pruned: frozenset[NodeKey], now: float) -> None:
+        self._recovered = {node: at for node, at in self._recovered.items() if node not in pruned and at > now}
+        back_online = self.pruned - pruned
+        for node in back_online:
+            if node in self._verified:
+                self._recovered[node] = now + RECOVERY_DELAY
+        self.pruned = pruned
+
+    def resolve_exit(self, policy: MeshPolicy) -> MeshPolicy:
+        """Resolve the policy's exit node to an id, store it in `configured_exit_id`, and return the new policy."""
+        self.configured_exit_id = ""
+        if not policy.exit:
+            return policy
+
+        # An exit node that withholds its route because of a loop still publishes its chain.
+        nodes = authors(self.annexes, is_for_routes).union(annexes_with_label(self.annexes, exit_chains.LABEL))
+        matches = []
+        for node in nodes - {self._own}:
+            member = self.members.get(node)
+            if member is None or not member.certified.grant.exit:
+                continue
+            if matches_exit(policy.exit, node_id(member.key), member.record.name):
+                matches.append(member.key)
+
+        # An id prefix beats a name, so that no member can take over by naming itself after another's id.
+        owner = owner_of_id(self.members.ranks.keys, policy.exit)
+        if owner is not None:
+            matches = [node for node in matches if node == owner]
+
+        if matches:
+            self.configured_exit_id = node_id(min(matches, key=self._exit_rank))
+        return replace(policy, exit=self.configured_exit_id or policy.exit)
+
+    def _exit_rank(self, node: NodeKey) -> tuple[bool, bool, NodeKey]:
+        """Sorts live nodes first, and among those the ones that advertise a default route."""
+        is_pruned = node in self.pruned
+        lacks_default_route = DEFAULT_ROUTE not in advertised(self.annexes[node])
+        return is_pruned, lacks_default_route, node
+
+    def find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
+        """Update `chains` and `looping`. The next `update` ignores the looping exit nodes."""
+        self.chains = self._chains_of_other_exits() if is_chained_exit else {}
+
+        own_id = node_id(self._own)
+        uses_any = not policy.exit
+        looping = set()
+        for node, chain in self.chains.items():
+            if policy.accepts_exit(node_id(node)) and not chain.may_be_used_by(own_id, uses_any):
+                looping.add(node)
+        self.looping = frozenset(looping)
+
+    def _chains_of_other_exits(self) -> dict[NodeKey, ExitChain]:
+        chains: dict[NodeKey, ExitChain] = {}
+        for node in annexes_with_label(self.annexes, exit_chains.LABEL):
+            is_other_member = node != self._own and node in self.members
+            if is_other_member and self.members[node].certified.grant.exit:
+                chains[node] = exit_chains.chain_of(self.annexes[node])
+        return chains
+
+    def update(
+        self, policy: MeshPolicy, overlays: frozenset[IPv6Network], own_grant: GrantInOwnMesh, wall: int, now: float
+    ) -> dict[NodeKey, Advertisements]:
+        """Check all advertisers again. Returns the advertisements of the members for which they have changed.
+        `overlays` are the prefixes of all own meshes, and `own_grant` looks up the permissions of their members."""
+        changed: dict[NodeKey, Advertisements] = {}
+        self._recovered = {node: at for node, at in self._recovered.items() if at > now}
+        for node in sorted(authors(self.annexes, is_for_routes) | self._verified.keys()):
+            verified = self._track_member(node)
+            if verified is not None:
+                certificates_before = verified.foreign_proofs
+                verified.check(self.members[node], self.annexes[node], overlays, own_grant, wall, now)
+                if verified.foreign_proofs is not certificates_before:
+                    self.certificates_changed = True
+
+            advertisements = self._usable_of(node, policy)
+            if not _has_same_objects(advertisements, self._usable_by_node.get(node, {})):
+                changed[node] = advertisements
+            if advertisements:
+                self._usable_by_node[node] = advertisements
+            else:
+                self._usable_by_node.pop(node, None)
+        return changed
+
+    def withdraw_all(self) -> dict[NodeKey, Advertisements]:
+        """Make all advertisements unusable until the next `update`. The result is like that of `update`."""
+        advertisers, self._usable_by_node = self._usable_by_node, {}
+        return {node: {} for node in advertisers}
+
+    def refused(self) -> list[Problem]:
+        """One problem for each member with rejected advertisements."""
+        return [verified.problem for _, verified in sorted(self._verified.items()) if verified.problem is not None]
+
+    def usable(self) -> Mapping[NodeKey, Advertisements]:
+        return self._usable_by_node
+
+    def verified(self) -> Iterator[Advertisement]:
+        """All valid advertisements, even those of pruned members and those that the policy declines."""
+        return (each for member in self._verified.values() for each in member.advertisements.values())
+
+    def crossed_meshes(self) -> set[str]:
+        """The ids of the meshes through which the usable routes pass."""
+        crossed: set[str] = set()
+        for by_prefix in self._usable_by_node.values():
+            for advertisement in by_prefix.values():
+                for route in advertisement.routes:
+                    crossed.update(hop.mesh for hop in route.hops if hop.mesh)
+        return crossed
+
+    def certificates(self, advertiser: NodeKey, mesh: str, node: NodeKey) -> tuple[bytes, ...]:
+        """The certificates by which a member proves that `node` is in another mesh."""
+        verified = self._verified.get(advertiser)
+        return verified.foreign_proofs.certificates(mesh, node) if verified is not None else ()
+
+    @property
+    def may_expire(self) -> bool:
+        """Whether any member advertises something. Then there are certificates that may expire."""
+        return bool(self._verified)
+
+    def next_check(self) -> float | None:
+        """When to check a member again that was rate limited or has recovered, in monotonic seconds."""
+        postponed = [verified.check_at for verified in self._verified.values() if verified.check_at is not None]
+        return min([*postponed, *self._recovered.values()], default=None)
+
+    def _track_member(self, node: NodeKey) -> MemberAdvertisements | None:
+        """Create or drop the state of a node, depending on whether it is another member and has annexes."""
+        if node == self._own or node not in self.members or node not in self.annexes:
+            self._verified.pop(node, None)
+        elif node not in self._verified:
+            self._verified[node] = MemberAdvertisements(self._mesh, node, self._verifier)
+        return self._verified.get(node)
+
+    def _usable_of(self, node: NodeKey, policy: MeshPolicy) -> Advertisements:
+        if node not in self._verified or node in self.pruned:
+            return {}
+        advertisements = _accepted(self._verified[node].advertisements, node, policy, node in self.looping)
+        if node not in self._recovered:
+            return advertisements
+        # The node has just come back, so its routes through other bridges may be stale.
+        return {prefix: advertisement for prefix, advertisement in advertisements.items() if advertisement.length == 1}
+
+
+def _has_same_objects(one: Advertisements, other: Advertisements) -> bool:
+    """An unchanged advertisement stays the same object, so its routes need not be compared."""
+    if one is other:
+        return True
+    if len(one) != len(other):
+        return False
+    return all(one[prefix] is other.get(prefix) for prefix in one)
+
+
+def _accepted(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy, is_looping: bool) -> Advertisements:
+    """A member's advertisements that the policy accepts: a default route by the exit node, others by the filter."""
+    if not policy.imports.rules and DEFAULT_ROUTE not in advertisements:
+        return advertisements
+
+    is_accepted_exit = policy.accepts_exit(node_id(node)) and not is_looping
+    accepted = {}
+    for prefix, advertisement in advertisements.items():
+        is_accepted = is_accepted_exit if prefix == DEFAULT_ROUTE else policy.imports.permits(prefix)
+        if is_accepted:
+            accepted[prefix] = advertisement
+    return accepted

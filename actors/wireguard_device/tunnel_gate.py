@@ -1,0 +1,107 @@
+"""Removes from the desired state of an interface the tunnels that would bypass the access rules (ACL).
+
+The Rules actor says what the loaded table allows (`TunnelsAllowed`). A guest waits until that message names her. She
+arrives together with the members, so no plan can have her tunnel before the gate knows that she is a guest.
+
+While she waits, all her prefixes belong to the blackhole peer. Without her own peer, her packets could still come
+through another member's tunnel: that of a device's peer, or of a relay that decrypts. Her peer stays without allowed
+IPs, because the tunnels that she relays for others must not wait.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from ipaddress import IPv6Address, IPv6Network
+
+from smeg import messages as m
+from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
+from smeg.model.tracked_map import TrackedMap
+from smeg.model.tunnels.interface import WgPeer
+from smeg.paths.desired_state import BLACKHOLE_KEY
+from smeg.paths.view import View
+from smeg.util.replacing import replace
+
+_Peers = Mapping[bytes, WgPeer]
+
+
+class TunnelGate:
+    def __init__(self, awaits_firewall: bool = False) -> None:
+        self.awaits_firewall = awaits_firewall
+        """Whether it is still unknown if the interface may have tunnels."""
+        self.is_open = not awaits_firewall
+        self.guests: frozenset[IPv6Address] = frozenset()
+        self._allowed_guests: frozenset[IPv6Address] | None = None
+        """None until this daemon has loaded a table."""
+        self._adopted: _Peers = {}
+        """Until then, the peers that the previous daemon has left. Its table still applies to them."""
+
+    def adopt(self, peers: _Peers) -> None:
+        if self._allowed_guests is None:
+            self._adopted = peers
+        if self.awaits_firewall and any(peer.allowed_ips for peer in peers.values()):
+            self.awaits_firewall = False
+            self.is_open = True
+
+    def allow(self, allowed: m.TunnelsAllowed) -> bool:
+        """Returns whether this may change the plan."""
+        before = self.is_open, self._allowed_guests or frozenset(), bool(self._adopted)
+        self.awaits_firewall = False
+        self.is_open = allowed.has_tunnels
+        if allowed.guests is not None:
+            self._allowed_guests = allowed.guests
+            self._adopted = {}
+        return before != (self.is_open, self._allowed_guests or frozenset(), bool(self._adopted))
+
+    def restrict(self, peers: _Peers, view: View) -> _Peers:
+        """The peers that the interface may have."""
+        if not self.is_open:
+            # Reachability tests have no allowed IPs. If they failed, this node would take itself for a client.
+            return {key: peers[key] for key in view.dial_back_keys if key in peers and not peers[key].allowed_ips}
+        waiting = self._waiting_guests(view)
+        return _without_guests(peers, waiting, view) if waiting else peers
+
+    def _waiting_guests(self, view: View) -> set[IPv6Address]:
+        waiting = set(self.guests.difference(self._allowed_guests or ()))
+        waiting.discard(view.members[view.own].address)
+        if waiting and self._adopted:
+            waiting.difference_update(_with_tunnel(self.guests, self._adopted, view.mesh))
+        return waiting
+
+
+def _with_tunnel(addresses: Iterable[IPv6Address], peers: _Peers, mesh: str) -> Iterator[IPv6Address]:
+    """The addresses from which these peers accept packets."""
+    owners = {prefix: key for key, peer in peers.items() for prefix in peer.allowed_ips}
+    default = owners.get(overlay_prefix(mesh), BLACKHOLE_KEY)
+    return (each for each in addresses if owners.get(host_prefix(each), default) != BLACKHOLE_KEY)
+
+
+def _without_guests(peers: _Peers, guests: set[IPv6Address], view: View) -> _Peers:
+    blocked = {prefix for address in guests for prefix in _prefixes_of(address, view)}
+    blocked.update([view.device_ipv4[each] for each in blocked if each in view.device_ipv4])
+
+    members = (view.members[key] for key in map(view.members.at, guests) if key is not None)
+    devices = (each for each in view.static_clients if overlay_address(view.mesh, each.wireguard) in guests)
+    keys = (*(each.certified.wireguard for each in members), *(each.wireguard for each in devices), BLACKHOLE_KEY)
+    blocked.update(prefix for key in keys if key in peers for prefix in peers[key].allowed_ips)
+
+    changed = {}
+    for key, peer in peers.items():
+        if not blocked.isdisjoint(peer.allowed_ips):
+            changed[key] = replace(peer, allowed_ips=tuple(each for each in peer.allowed_ips if each not in blocked))
+    changed[BLACKHOLE_KEY] = WgPeer(BLACKHOLE_KEY, tuple(sorted(blocked)))
+    return TrackedMap.of(peers).change(changed)
+
+
+def _prefixes_of(guest: IPv6Address, view: View) -> Iterator[IPv6Network]:
+    """A guest's addresses, and the devices and subnets behind her."""
+    yield host_prefix(guest)
+    key = view.members.at(guest)
+    if key is None:
+        return
+    yield from (route.prefix for route in view.member_routes([key]))
+    if key in view.ipv4_addresses:
+        yield view.ipv4_addresses[key]
+    for route in (*view.routes, *view.own_routes, *view.ipv4):
+        # She could list another member's key as her device, whose tunnel must not wait.
+        if route.via == key and view.members.at(route.prefix.network_address) is None:
+            yield route.prefix

@@ -1,0 +1,70 @@
+"""Finds the absent members and devices that new access rules may name, so that their rules apply when they return."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from ipaddress import IPv6Network
+
+from smeg.acl.entities import ID_LENGTH, Entity, Kind, host_name_resolver
+from smeg.acl.parser import read
+from smeg.acl.signed_rules import SignedRules
+from smeg.acl.users import PREFIX as USER
+from smeg.crdt.inventory import Entry, Inventory, NodeEntry, State
+from smeg.documents.keys import wireguard_text
+from smeg.model.settings.owners import owner_of
+
+
+def expired_hosts(inventory: Inventory) -> list[Entity]:
+    return [_entity(inventory, each) for each in inventory.nodes.values() if each.state is State.EXPIRED]
+
+
+def with_absent_hosts(present: Sequence[Entity], inventory: Inventory, text: str, current: SignedRules) -> list[Entity]:
+    """The entities against which `text` is checked. An expired member counts like a present one. Another absent
+    machine counts only if the text has a name that nothing of a lower rank has, so it shadows nobody."""
+    found = [*expired_hosts(inventory), *present]
+    names = read(text).rules.lines
+    absent = [each for each in inventory.machines if each.state not in (State.PRESENT, State.EXPIRED, State.REMOVED)]
+
+    for rank in sorted({each.state.rank for each in absent}):
+        hosts = [_entity(inventory, each) for each in absent if each.state.rank == rank]
+        taken = host_name_resolver(found)
+        resolver = host_name_resolver(hosts)
+        unknown = [name for name in names if not taken.meanings(name)]
+        named: set[str] = set()
+        for name in unknown:
+            named.update(host.id for host in resolver.meanings(name) if host)
+            named.update(current.names.get(name, ()))  # It may have been renamed.
+
+        # The current rules stay bound to a person while all of her machines are absent.
+        known_owners = set(filter(None, (owner_of(each.tags) for each in found)))
+        known_owner_names = {each.name for each in known_owners}
+        for host in hosts:
+            owner = owner_of(host.tags)
+            if not owner or owner in known_owners:
+                continue
+            user = USER + owner.name
+            is_name_free = owner.name not in known_owner_names
+            is_already_bound = owner.id in current.names.get(user, ())
+            if user in names and (is_name_free or is_already_bound):
+                named.add(host.id)
+
+        named_hosts = [host for host in hosts if host.id in named]
+        found = [*named_hosts, *found]
+    return found
+
+
+def _entity(inventory: Inventory, entry: Entry) -> Entity:
+    if isinstance(entry, NodeEntry):
+        member = entry.member
+        kind = Kind.MEMBER
+        id_ = entry.id[:ID_LENGTH]
+        alias = member.record.profile.alias
+        address = member.address
+        via = member.key
+    else:
+        kind = Kind.DEVICE
+        id_ = wireguard_text(entry.device.wireguard)
+        alias = f"{entry.name}.{entry.peer_names[0]}"
+        address = entry.address
+        via = entry.peer
+    return Entity(kind, id_, entry.name, (IPv6Network(address),), frozenset([via]), alias, inventory.tags_of(entry))

@@ -1,0 +1,275 @@
+"""Computes which entities (members, devices, subnets, the internet) reach which others under a mesh's access rules.
+
+Sets of entities are bitmaps: bit number N stands for `entities[N]`. A *site* is the label of a shared subnet's
+location, which tells equal subnets apart. `targets.py` derives one node's packet filter from the result.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+
+from msgspec import Struct
+
+from smeg.acl.entities import Entity, Kind, Network, as_network
+from smeg.acl.guests import NON_GUESTS, guest_indexes
+from smeg.acl.network_index import NetworkIndex
+from smeg.acl.ownership import Ownership
+from smeg.acl.parser import ALL, INTERNET, Rule, Rules
+from smeg.acl.services import EVERYTHING, Service, Services, read_service
+from smeg.documents.keys import NodeKey
+from smeg.model.settings import owners
+from smeg.model.settings.tags import GUEST
+
+Names = Mapping[str, Sequence[str]]
+"""The ids that each name of a member, device or mesh stood for when the rules were signed. A node can take another
+name, but not another id."""
+Bitmap = int
+Grant = tuple[Bitmap, Services]
+"""The entities on one side of a rule, and the services that it allows."""
+IN_MESH = (Kind.MEMBER, Kind.DEVICE, Kind.NETWORK)
+DNS = read_service("dns")
+"""Devices may always send DNS queries to their peer."""
+SAME_OWNER = f"tag:{owners.SELF}"
+"""As a destination: the machines with the same owner as the source."""
+_MAX_INDEXED = 16
+"""A rule with more destinations than this is not indexed by destination, but scanned."""
+
+
+class ResolvedRule(Struct, frozen=True):
+    """A rule, with the entities that its names stand for."""
+
+    rule: Rule
+    sources: Bitmap
+    destinations: Bitmap
+
+
+class Access:
+    """Resolves the names in the rules, lazily. If `rules` is None, the mesh has none, and everything is allowed."""
+
+    def __init__(self, rules: Rules | None, names: Names, entities: Sequence[Entity]) -> None:
+        self.rules = rules
+        self.groups = rules.groups if rules is not None else {}
+        self.entities = entities
+        self.all_entities = (1 << len(entities)) - 1
+        self.ownership = Ownership(entities)
+        self._names = names
+        self._bitmaps: dict[str, Bitmap] = {}
+
+    @cached_property
+    def resolved(self) -> tuple[ResolvedRule, ...]:
+        if self.rules is None:
+            allow_all = Rule(line=0, last=0, sources=(ALL,), destinations=(ALL,))
+            return (ResolvedRule(allow_all, self.initiators, self.all_entities),)
+        has_same_owner = SAME_OWNER in self.rules.lines
+        return tuple(each for rule in self.rules.allow for each in self._resolve_rule(rule, has_same_owner))
+
+    def _resolve_rule(self, rule: Rule, has_same_owner: bool) -> Iterator[ResolvedRule]:
+        """The rule itself and, if it leads to `SAME_OWNER`, one more for the machines of each owner."""
+        sources = self.bitmap(*rule.sources) & self.initiators
+        yield ResolvedRule(rule, sources, self.bitmap(*rule.destinations))
+        if has_same_owner and SAME_OWNER in self.leaves(rule.destinations):
+            for machines in self._by_owner.values():
+                if sources & machines:
+                    yield ResolvedRule(rule, sources & machines, machines)
+
+    @cached_property
+    def _by_owner(self) -> Mapping[str, Bitmap]:
+        result: defaultdict[str, Bitmap] = defaultdict(int)
+        for i, entity in enumerate(self.entities):
+            if owner := owners.owner_of(entity.tags):
+                result[owner.id] |= 1 << i
+        return result
+
+    @cached_property
+    def initiators(self) -> Bitmap:
+        return self.where(lambda entity: entity.can_initiate)
+
+    @cached_property
+    def guests(self) -> Bitmap:
+        return sum(1 << i for i in guest_indexes(self.entities))
+
+    def means_non_guests(self, name: str) -> bool:
+        """Whether a name is `non-guests`, and neither a group nor a machine that these rules call so."""
+        return name == NON_GUESTS and name not in self.groups and name not in self._names
+
+    @cached_property
+    def uses_non_guests(self) -> bool:
+        """Whether the access of anybody depends on `non-guests`. A test or an unused group does not count."""
+        if self.rules is None or NON_GUESTS not in self.rules.lines:
+            return False
+        names = (name for rule in self.rules.allow for name in (*rule.sources, *rule.destinations))
+        return any(map(self.means_non_guests, self.leaves(names)))
+
+    @cached_property
+    def member_indexes(self) -> Mapping[NodeKey, int]:
+        """The index of each member's own entity, whose `via` has only that member's key."""
+        return {key: i for i, entity in enumerate(self.entities) if entity.kind is Kind.MEMBER for key in entity.via}
+
+    @property
+    def internet_index(self) -> int:
+        """The index of the internet, which `known_entities` always includes."""
+        return self.bitmap(INTERNET).bit_length() - 1
+
+    def with_entities(self, entities: Iterable[Entity]) -> Access:
+        """The same rules with additional entities. The existing ones keep their indexes."""
+        return Access(self.rules, self._names, (*self.entities, *entities))
+
+    def first_rule_for_all(self) -> Rule | None:
+        """The first rule that admits guests by `all` or an omitted `from`, and does not also say `tag:guest`."""
+        if self.rules is None:
+            return None
+        for rule in self.rules.allow:
+            sources = set(self.leaves(rule.sources))
+            if ALL in sources and f"tag:{GUEST}" not in sources:
+                return rule
+        return None
+
+    def with_resolved(self, resolved: Iterable[ResolvedRule]) -> Access:
+        """The same names and entities, but only these rules allow anything."""
+        result = self.with_entities(())
+        result.resolved = tuple(resolved)
+        return result
+
+    def leaves(self, names: Iterable[str]) -> Iterator[str]:
+        """These names, each once, with every group replaced by the names in it."""
+        pending = list(dict.fromkeys(names))
+        seen = set(pending)
+        for name in pending:  # Breadth first: the list grows during the loop.
+            if name not in self.groups:
+                yield name
+            nested = [each for each in self.groups.get(name, ()) if each not in seen]
+            seen.update(nested)
+            pending += nested
+
+    def networks_of(self, name: str) -> list[Network]:
+        """The networks that a name stands for, such as the prefix of another mesh."""
+        ids = self._names.get(name, (name,))
+        return [network for network in map(as_network, ids) if network is not None]
+
+    def bitmap(self, *names: str) -> Bitmap:
+        """The entities that these names in the rules stand for."""
+        result = 0
+        for name in names:
+            if name not in self._bitmaps:
+                self._resolve(name)
+            result |= self._bitmaps[name]
+        return result
+
+    def _resolve(self, name: str) -> None:
+        """Cache the bitmap of a name. Iterative, because signed rules may have groups nested hundreds deep."""
+        # Depth first. A group is visited twice: to push its names, and then, as `is_expanded`, to join their bitmaps.
+        pending = [(name, False)]
+        while pending:
+            name, is_expanded = pending.pop()
+            if is_expanded:
+                self._bitmaps[name] = self.bitmap(*self.groups[name])
+            elif name in self._bitmaps:
+                continue
+            elif name in self.groups:
+                # The 0 is only a placeholder: the parser leaves no cycles among groups.
+                self._bitmaps[name] = 0
+                pending.append((name, True))
+                pending.extend((each, False) for each in self.groups[name])
+            else:
+                self._bitmaps[name] = self._matching(name)
+
+    def _matching(self, name: str) -> Bitmap:
+        """The entities for a name that is no group: a keyword, a tag, a site, a machine or a network."""
+        if name == ALL:
+            return self.where(lambda entity: entity.kind in IN_MESH)
+        if self.means_non_guests(name):
+            return self._matching(ALL) & ~self.guests
+        if name == INTERNET:
+            return self.where(lambda entity: entity.kind is Kind.INTERNET)
+        if name.startswith(("tag:", "site:")):
+            return self._by_label.get(name, 0)
+
+        ids = self._names.get(name, (name,))
+        result = {i for id_ in ids for i in self._by_id.get(id_, ())}
+        for network in self.networks_of(name):
+            # A supernet stands for the networks in it, but not for members that have an address there.
+            result.update(self._by_address.at(network), self._networks.inside(network))
+        return sum(1 << i for i in result)
+
+    @cached_property
+    def _by_id(self) -> Mapping[str, Sequence[int]]:
+        """The indexes of the entities with each id. Two sites can share the same network."""
+        result: dict[str, list[int]] = {}
+        for i, entity in enumerate(self.entities):
+            result.setdefault(entity.id, []).append(i)
+        return result
+
+    @cached_property
+    def _by_label(self) -> Mapping[str, Bitmap]:
+        result: defaultdict[str, Bitmap] = defaultdict(int)
+        service_names = {entity.site for entity in self.entities if entity.is_service}
+        for i, entity in enumerate(self.entities):
+            for tag in entity.tags:
+                result[f"tag:{tag}"] |= 1 << i
+            # A subnet router chooses its own site, so it could otherwise take over the rules for a service.
+            borrows_service_name = entity.site in service_names and not entity.is_service
+            if entity.site and not borrows_service_name:
+                result[f"site:{entity.site}"] |= 1 << i
+        return result
+
+    @cached_property
+    def _by_address(self) -> NetworkIndex[int]:
+        return NetworkIndex((each, i) for i, entity in enumerate(self.entities) for each in entity.networks)
+
+    @cached_property
+    def _networks(self) -> NetworkIndex[int]:
+        """The shared subnets and the networks `OUTSIDE` the mesh, by their real prefixes, before any 1:1 NAT."""
+        networks = ((i, each) for i, each in enumerate(self.entities) if each.kind in (Kind.NETWORK, Kind.OUTSIDE))
+        return NetworkIndex((entity.real_prefix, i) for i, entity in networks if entity.networks)
+
+    def where(self, predicate: Callable[[Entity], bool]) -> Bitmap:
+        return sum(1 << i for i, entity in enumerate(self.entities) if predicate(entity))
+
+    def rules_to(self, destination: int) -> Iterator[ResolvedRule]:
+        """The rules that let anybody reach the entity with this index, in the order of the file."""
+        indexed, unindexed = self._by_destination
+        candidates = sorted((*indexed.get(destination, ()), *unindexed))
+        rules = (self.resolved[number] for number in candidates)
+        return (each for each in rules if each.destinations & (1 << destination))
+
+    def grants_to(self, destination: int) -> list[Grant]:
+        return [(each.sources, each.rule.services) for each in self.rules_to(destination)]
+
+    def grants_from(self, source: int) -> list[Grant]:
+        return [(each.destinations, each.rule.services) for each in self.resolved if each.sources & (1 << source)]
+
+    @cached_property
+    def _by_destination(self) -> tuple[Mapping[int, Sequence[int]], Sequence[int]]:
+        """The numbers of the rules with few destinations, by destination, and the numbers of the other rules."""
+        indexed: defaultdict[int, list[int]] = defaultdict(list)
+        unindexed = []
+        for number, each in enumerate(self.resolved):
+            if each.destinations.bit_count() > _MAX_INDEXED:
+                unindexed.append(number)
+            else:
+                for i in indexes(each.destinations):
+                    indexed[i].append(number)
+        return indexed, unindexed
+
+
+def group_by_service(grants: Iterable[Grant]) -> tuple[Bitmap, defaultdict[Service, Bitmap]]:
+    """The entities that are granted everything, and those that are granted each single service."""
+    unrestricted = 0
+    by_service: defaultdict[Service, Bitmap] = defaultdict(int)
+    for entities, services in grants:
+        if services == EVERYTHING:
+            unrestricted |= entities
+        else:
+            for service in services:
+                by_service[service] |= entities
+    return unrestricted, by_service
+
+
+def indexes(bitmap: Bitmap) -> Iterator[int]:
+    """The indexes of the entities in a bitmap, the lowest first."""
+    while bitmap:
+        lowest = bitmap & -bitmap
+        yield lowest.bit_length() - 1
+        bitmap ^= lowest

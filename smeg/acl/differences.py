@@ -1,0 +1,219 @@
+"""Describes in words which access is gained and lost when the access rules change.
+
+An entity is a member, a device or a network. Sets of entities are bitmaps, as in `access.py`. A *guest* is a machine
+that `non-guests` in a rule excludes (`guests.py`).
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cache, partial, reduce
+from operator import or_
+
+from msgspec import Struct
+
+from smeg.acl.access import Access, Bitmap, ResolvedRule, indexes
+from smeg.acl.entities import Entity
+from smeg.acl.guests import NON_GUESTS
+from smeg.acl.ownership import with_named_networks
+from smeg.acl.parser import ALL
+from smeg.acl.services import EVERYTHING, Services, format_services, union, without
+from smeg.acl.signed_rules import NO_RULES, SignedRules, with_parts_of_mapped_subnets
+from smeg.util.replacing import replace
+
+MAX_STEPS = 500_000
+"""The budget of comparisons between entity groups and rules. Beyond it, the changes are listed rule by rule."""
+MAX_SHOWN = 4
+"""How many names a long list shows before "and N others"."""
+_RuleKey = tuple[Bitmap, Bitmap, Services]
+"""The sources, the destinations and the services of a rule."""
+_Difference = tuple[Bitmap, Services, Services]
+"""Some sources, and the services that they reach before and after."""
+
+
+class Change(Struct, frozen=True):
+    """Some sources gain or lose some services on some destinations. The last three fields are text for users."""
+
+    gains: bool
+    sources: str
+    destinations: str
+    services: str
+
+    def __str__(self) -> str:
+        return f"{'gained' if self.gains else 'lost'} by {self.sources}: {self.services} on {self.destinations}"
+
+
+def differences(before: SignedRules | None, after: SignedRules | None, entities: Sequence[Entity]) -> list[Change]:
+    """The access that entities gain or lose by new rules, the losses first. None stands for no rules."""
+    old, new = _comparable(before or NO_RULES, after or NO_RULES, entities)
+    return sorted(_changes(old, new), key=lambda change: (change.gains, str(change)))
+
+
+def guest_gains(before: SignedRules, after: SignedRules, entities: Sequence[Entity]) -> list[Change]:
+    """The access that guests gain without being named: by `all`, by an omitted `from`, or for lack of rules."""
+    old, new = _comparable(before, after, entities)
+    if not new.guests:
+        return []
+
+    old_rules = [replace(each, sources=each.sources & new.guests) for each in old.resolved]
+    new_rules = [replace(each, sources=each.sources & new.guests) for each in new.resolved]
+    new_rules_by_name = [replace(each, sources=each.sources & _named_sources(new, each)) for each in new_rules]
+
+    # Both sides keep the old rules, so only gains remain.
+    if_named_only = new.with_resolved(old_rules + new_rules_by_name)
+    with_all_rules = new.with_resolved(old_rules + new_rules)
+    return sorted(_changes(if_named_only, with_all_rules), key=str)
+
+
+def _named_sources(access: Access, resolved: ResolvedRule) -> Bitmap:
+    return access.bitmap(*(name for name in access.leaves(resolved.rule.sources) if name != ALL))
+
+
+def _comparable(old: SignedRules, new: SignedRules, entities: Sequence[Entity]) -> Iterator[Access]:
+    # The bitmaps can only be compared if both use the same list of entities. The name of a mapped (1:1 NAT) subnet also
+    # has to cover its parts, the smaller networks in it that rules name.
+    entities = with_named_networks(entities, old.networks() | new.networks())
+    return (Access(each.rules, with_parts_of_mapped_subnets(each, entities).names, entities) for each in (old, new))
+
+
+def _changes(before: Access, after: Access) -> Iterator[Change]:
+    """Find the differences, and put each into words."""
+    describe = _describer(after)
+    try:
+        changed = _changed_access(before, after)
+    except _TooManyStepsError:
+        changed = _changed_rules(before, after)
+
+    for (sources, old, new), destinations in changed:
+        change = partial(Change, sources=describe(sources, destinations), destinations=describe(destinations, sources))
+        if old == EVERYTHING:
+            yield change(gains=False, services=f"everything but {format_services(new)}" if new else "everything")
+            continue
+        if gained := without(new, old):
+            yield change(gains=True, services=format_services(gained))
+        if lost := without(old, new):
+            yield change(gains=False, services=format_services(lost))
+
+
+def _changed_access(before: Access, after: Access) -> list[tuple[_Difference, Bitmap]]:
+    """Each difference in access, with all destinations to which it applies. Raises `_TooManyStepsError`."""
+    changed_rules = _rule_keys(before) ^ _rule_keys(after)
+    budget = _Budget(MAX_STEPS)
+    # Rules apply only to destinations that are reached via a member: not to other meshes, for example.
+    enforced = after.where(lambda entity: bool(entity.via))
+    # Only the sources and destinations of added and removed rules can be affected.
+    changed_destinations = reduce(or_, (to for _, to, _ in changed_rules), 0)
+    affected = enforced & changed_destinations
+
+    rules = (*before.resolved, *after.resolved)
+    found: defaultdict[_Difference, Bitmap] = defaultdict(int)
+    for destinations in _partition(affected, (rule.destinations for rule in rules), budget):
+        budget.take(len(rules))
+        sources = reduce(or_, (from_ for from_, to, _ in changed_rules if to & destinations), 0)
+        for difference in _differences_at(destinations, sources, before, after, budget):
+            found[difference] |= destinations
+    return list(found.items())
+
+
+def _differences_at(
+    destinations: Bitmap, sources: Bitmap, before: Access, after: Access, budget: _Budget
+) -> list[_Difference]:
+    """How the access of some sources changes, at destinations that all rules treat alike."""
+    old_rules = [rule for rule in before.resolved if rule.destinations & destinations]
+    new_rules = [rule for rule in after.resolved if rule.destinations & destinations]
+    found: defaultdict[tuple[Services, Services], Bitmap] = defaultdict(int)
+    for group in _partition(sources, (rule.sources for rule in (*old_rules, *new_rules)), budget):
+        budget.take(len(old_rules) + len(new_rules))
+        old = _services(old_rules, group)
+        new = _services(new_rules, group)
+        is_loopback = group == destinations and group.bit_count() == 1
+        if old != new and not is_loopback:
+            found[old, new] |= group
+    return [(group, old, new) for (old, new), group in found.items()]
+
+
+def _changed_rules(before: Access, after: Access) -> list[tuple[_Difference, Bitmap]]:
+    """Like `_changed_access`, but judges each added and removed rule alone, although others may allow the same."""
+    old = _rule_keys(before)
+    new = _rule_keys(after)
+    no_services: Services = ()
+    changed: list[tuple[_Difference, Bitmap]] = []
+    for sources, destinations, services in new - old:
+        if sources and destinations:
+            gain = (sources, no_services, services)
+            changed.append((gain, destinations))
+    for sources, destinations, services in old - new:
+        if sources and destinations:
+            loss = (sources, services, no_services)
+            changed.append((loss, destinations))
+    return changed
+
+
+def _rule_keys(access: Access) -> set[_RuleKey]:
+    return {(each.sources, each.destinations, each.rule.services) for each in access.resolved}
+
+
+class _TooManyStepsError(Exception):
+    pass
+
+
+class _Budget(Struct):
+    steps_left: int
+
+    def take(self, count: int) -> None:
+        self.steps_left -= count
+        if self.steps_left < 0:
+            raise _TooManyStepsError
+
+
+def _partition(entities: Bitmap, bitmaps: Iterable[Bitmap], budget: _Budget) -> list[Bitmap]:
+    """Split entities into groups, so that each of the bitmaps contains a group either completely or not at all."""
+    groups = [entities] if entities else []
+    for bitmap in dict.fromkeys(each & entities for each in bitmaps):
+        budget.take(len(groups))
+        halves: list[Bitmap] = []
+        for group in groups:
+            halves += (group & bitmap, group & ~bitmap)
+        groups = [half for half in halves if half]
+    return groups
+
+
+def _services(rules: Iterable[ResolvedRule], sources: Bitmap) -> Services:
+    """The services that the rules allow to any of these sources."""
+    matching = (each.rule for each in rules if each.sources & sources)
+    return union(service for rule in matching for service in rule.services)
+
+
+def _describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
+    """Returns a function that names one side of a change: as `all`, as a group, or by names. If the other side is a
+    single entity, it is omitted from the names, because no rule applies between a machine and itself."""
+    names: dict[Bitmap, str] = {}
+    keywords = (ALL, NON_GUESTS) if access.uses_non_guests else (ALL,)
+    for name in (*keywords, *access.groups):
+        names.setdefault(access.bitmap(name), name)
+        names.setdefault(access.bitmap(name) & access.initiators, name)  # Those of them that can open connections.
+
+    @cache
+    def describe(bitmap: Bitmap, other_side: Bitmap) -> str:
+        faces_one_other_entity = other_side.bit_count() == 1 and bitmap != other_side
+        if bitmap not in names and faces_one_other_entity:
+            bitmap &= ~other_side
+        return names.get(bitmap) or format_names((access.entities[index] for index in indexes(bitmap)), "and")
+
+    return describe
+
+
+def format_names(entities: Iterable[Entity], conjunction: str) -> str:
+    """The first few names, and how many more there are. There must be at least one."""
+    names = sorted({_without_host_prefix_length(entity.name) for entity in entities})
+    surplus = len(names) - MAX_SHOWN
+    if surplus > 1:
+        names = [*names[:MAX_SHOWN], f"{surplus} others"]
+    *first, last = names
+    return f"{', '.join(first)} {conjunction} {last}" if first else last
+
+
+def _without_host_prefix_length(name: str) -> str:
+    is_ipv6 = ":" in name
+    return name.removesuffix("/128" if is_ipv6 else "/32")

@@ -1,0 +1,163 @@
+"""Appends a rule to the text of an access rules file, or changes its sources. The rest stays, with its comments."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from operator import attrgetter
+
+from yaml.nodes import MappingNode, Node, SequenceNode
+
+from smeg.acl.parser import ALL, MAX_TEXT, Rule, canonical_name, read
+from smeg.config.yaml_nodes import compose, is_empty
+from smeg.errors import LocalError
+from smeg.util.replacing import replace
+
+_UNQUOTED_SCALAR = re.compile(r"(?!null$)\w[\w./-]*(:\w[\w-]*)?", re.IGNORECASE)
+"""Values that need no quotes. The parser reads `yes` and `010` as text."""
+_HEADER = "allow:\n"
+_without_position = attrgetter("sources", "destinations", "services")
+
+
+def with_rule(text: str, source: str, destination: str, ports: Sequence[str]) -> tuple[str, int]:
+    """The text with one more rule at the end of `allow`, and the line of that rule. Without ports, the rule allows all
+    traffic. Raises `LocalError`."""
+    entry = _entry(source, destination, ports)
+    parsed_entry = read(f"{_HEADER}- {entry}")
+    if parsed_entry.mistakes:
+        raise LocalError("bad-argument", "; ".join(message for _, message in parsed_entry.mistakes))
+
+    if text and not text.endswith("\n"):
+        text += "\n"
+    changed = _insert_entry(text, entry)
+    if changed is not None:
+        # YAML has more layouts than `_insert_entry` knows, so the result is read again.
+        expected = (*read(text).rules.allow, *parsed_entry.rules.allow)
+        found = read(changed).rules.allow
+        if _are_same_rules(found, expected):
+            return changed, found[-1].line
+    hint = f"add `- {entry}` under `allow:` yourself"
+    raise LocalError("bad-rules", "cannot insert a rule: the text has errors or an unusual layout", hint)
+
+
+def with_sources(text: str, renames: Mapping[int, Mapping[str, Sequence[str]]]) -> str:
+    """The text with other names in the `from` of some rules. `renames` has, by the index of a rule, the names that
+    replace each of its old ones. An omitted `from` counts as `all`. Raises `LocalError`."""
+    parsed = read(text)
+    root = compose(text, MAX_TEXT, lambda *mistake: None)
+    rules = _value_of(root, "allow")
+    if isinstance(rules, SequenceNode) and not parsed.mistakes:
+        edits = {edit for index, names in renames.items() for edit in _source_edits(rules.value[index], names)}
+        changed = text
+        for start, end, new in sorted(edits, reverse=True):
+            changed = changed[:start] + new + changed[end:]
+
+        # An alias may share a changed name with another place, so the result is read again.
+        before = parsed.rules
+        after = read(changed)
+        expected = [_renamed(rule, renames.get(index, {})) for index, rule in enumerate(before.allow)]
+        has_expected_rules = _are_same_rules(after.rules.allow, expected)
+        if has_expected_rules and after.rules.groups == before.groups and not after.mistakes:
+            return changed
+    hint = "change it yourself with `smeg-cli rules edit`"
+    raise LocalError("bad-rules", "cannot change a rule's `from`: the text has errors or an unusual layout", hint)
+
+
+def _are_same_rules(found: Iterable[Rule], expected: Iterable[Rule]) -> bool:
+    return list(map(_without_position, found)) == list(map(_without_position, expected))
+
+
+def _renamed(rule: Rule, names: Mapping[str, Sequence[str]]) -> Rule:
+    sources = (new for old in rule.sources for new in names.get(old, (old,)))
+    return replace(rule, sources=tuple(dict.fromkeys(sources)))
+
+
+def _value_of(mapping: Node | None, key: str) -> Node | None:
+    pairs: list[tuple[Node, Node]] = mapping.value if isinstance(mapping, MappingNode) else []
+    return next((value for each, value in pairs if each.value == key), None)
+
+
+def _source_edits(rule: Node, names: Mapping[str, Sequence[str]]) -> Iterator[tuple[int, int, str]]:
+    """The start and the end of each span to replace, and its new text."""
+    sources = _value_of(rule, "from")
+    if sources is None:
+        first_key = rule.value[0][0].start_mark
+        is_flow = isinstance(rule, MappingNode) and rule.flow_style
+        separator = ", " if is_flow else "\n" + " " * first_key.column
+        yield first_key.index, first_key.index, f"from: {_scalar_or_list(names[ALL])}{separator}"
+        return
+
+    nodes = sources.value if isinstance(sources, SequenceNode) else [sources]
+    for node in nodes:
+        new_names = names.get(canonical_name(node.value))
+        if new_names is None:
+            continue
+        if isinstance(sources, SequenceNode):
+            separator = ", " if sources.flow_style else f"\n{' ' * sources.start_mark.column}- "
+            new = separator.join(map(_scalar, new_names))
+        else:
+            new = _scalar_or_list(new_names)
+        yield node.start_mark.index, node.end_mark.index, new
+
+
+def _scalar_or_list(values: Sequence[str]) -> str:
+    joined = ", ".join(map(_scalar, values))
+    return joined if len(values) == 1 else f"[{joined}]"
+
+
+def rules_from(sources: Iterable[str]) -> str:
+    """The text of rules that allow everything to these sources."""
+    return _HEADER + "".join(f"  - {{from: {_scalar(source)}}}\n" for source in sources)
+
+
+def _entry(source: str, destination: str, ports: Sequence[str]) -> str:
+    fields = f"from: {_scalar(source)}, to: {_scalar(destination)}"
+    if ports:
+        fields += f", ports: {_scalar_or_list(ports)}"
+    return "{" + fields + "}"
+
+
+def _scalar(value: str) -> str:
+    return value if _UNQUOTED_SCALAR.fullmatch(value) else json.dumps(value, ensure_ascii=False)
+
+
+def _insert_entry(text: str, entry: str) -> str | None:
+    """The text with the entry at the end of `allow`, in the same YAML style. None if `allow` is not a list."""
+    root = compose(text, MAX_TEXT, lambda *mistake: None)  # Errors are ignored: the caller parses the result.
+    pairs: list[tuple[Node, Node]] = root.value if isinstance(root, MappingNode) else []
+    key, rules = next((pair for pair in pairs if pair[0].value == "allow"), (None, None))
+    if key is None or rules is None:
+        return f"{text}{_HEADER}  - {entry}\n"
+
+    start = rules.start_mark.index
+    end = rules.end_mark.index
+    if isinstance(rules, SequenceNode) and not rules.flow_style:  # A block list, with `- entry` lines.
+        offset = _after_last_value(text, end)
+        return f"{text[:offset]}{' ' * rules.start_mark.column}- {entry}\n{text[offset:]}"
+    if isinstance(rules, SequenceNode) and rules.value:  # `[one, other]`, on one line or on several.
+        last = rules.value[-1]
+        gap = " " if last.start_mark.line == key.start_mark.line else "\n" + " " * last.start_mark.column
+        return f"{text[: last.end_mark.index]},{gap}{entry}{text[last.end_mark.index :]}"
+
+    is_empty_list = isinstance(rules, SequenceNode)
+    if is_empty_list and not re.fullmatch(r"allow: *\[ *\]", text[key.start_mark.index : end]):
+        # The brackets may hold a comment or a line break, so they stay, and the entry follows the opening one.
+        return f"{text[: start + 1]}{entry}{text[start + 1 :]}"
+
+    before = text[:start].rstrip(" ")
+    after = text[end:]
+    if isinstance(root, MappingNode) and root.flow_style:  # `{allow: []}` cannot hold a block list.
+        return f"{before} [{entry}]{after}"
+    if is_empty_list or is_empty(rules):  # `allow: []` and `allow:` become a block list.
+        comment, _, rest = after.partition("\n")
+        return f"{before}{comment}\n{' ' * key.start_mark.column}  - {entry}\n{rest}"
+    return None
+
+
+def _after_last_value(text: str, end: int) -> int:
+    """The offset after a block sequence, before any comments that belong to the next key."""
+    lines = text[:end].splitlines(keepends=True)
+    while lines[-1].strip()[:1] in ("", "#"):
+        lines.pop()
+    return sum(map(len, lines))

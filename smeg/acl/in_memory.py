@@ -1,0 +1,32 @@
+"""Enforces a mesh's access rules (ACL) in memory, for the fake interfaces of dry runs."""
+
+from __future__ import annotations
+
+from smeg.acl.entities import Network
+from smeg.acl.services import Service
+from smeg.acl.targets import Target, Targets
+
+
+class DryRunRulesTable:
+    """A fake of the nftables table from `rules_filter.py`. It takes `interface` only because the real one does."""
+
+    def __init__(self, interface: str) -> None:
+        self._exists = False
+        self._targets: Targets | None = None
+
+    def block_if_missing(self) -> None:
+        if not self._exists:
+            self.enforce((Target((), is_self=True),))  # This host as a destination, with no allowed source.
+
+    def enforce(self, targets: Targets | None) -> None:
+        """Allow only `targets`, the destinations with their permitted sources. None allows everything."""
+        self._exists = True
+        self._targets = targets
+
+    def remove(self) -> None:
+        self._exists = False
+        self._targets = None
+
+    def allows(self, source: Network, service: Service) -> bool:
+        """Whether a source may open a connection to this host itself."""
+        return self._targets is None or any(each.is_self and each.allows(source, service) for each in self._targets)

@@ -1,0 +1,75 @@
+"""Runs the `tests:` of an access rules file, which assert that certain connections are allowed or blocked. Each of
+a test's two *sides*, its source and its destination, may stand for many entities: members, devices or networks.
+
+- A test fails at the first pair of entities that contradicts it.
+- If a side is a set, such as a group or a tag, pairs of an entity with itself are skipped.
+- A pair that no rule can block, such as a host and its own device, is a warning. It fails a test of that host alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from smeg.acl.access import Access
+from smeg.acl.entities import Kind
+from smeg.acl.guests import NON_GUESTS
+from smeg.acl.parser import ALL, PREFIXES, Rules, Test
+from smeg.acl.services import EVERYTHING, format_services
+from smeg.acl.verdicts import Evaluator, Side, is_same_location
+
+
+class Finding(Struct, frozen=True):
+    line: int
+    message: str
+    fails: bool = True
+    """False for a warning."""
+
+
+def run_tests(access: Access, rules: Rules) -> Iterator[Finding]:
+    """At most one failure and one warning for each test."""
+    evaluator = Evaluator(access, (name for test in rules.tests for name in (test.source, test.destination)))
+    for test in rules.tests:
+        if any(name.startswith("mesh:") for name in access.leaves([test.destination])):
+            message = f"tests: {test.destination} is another mesh; expected this test in the rules of that mesh"
+            yield Finding(test.line, message)
+        else:
+            yield from _findings(evaluator, rules, test)
+
+
+def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Finding]:
+    reach = "yes" if test.reach else "no"
+    expectation = f"expected `reach: {reach}`, but"
+    sources = [each for each in evaluator.sides(test.source, is_source=True) if each.entity.can_initiate]
+    destinations = evaluator.sides(test.destination, is_source=False)
+    if test.reach and not (sources and destinations):
+        empty_side = test.destination if sources else test.source
+        yield Finding(test.line, f"tests: {expectation} {empty_side} is nobody")
+        return
+
+    names = test.source, test.destination
+    names_a_set = any(name in (ALL, NON_GUESTS, *rules.groups) or name.startswith(PREFIXES) for name in names)
+    # `via` has the members through which an entity is reached.
+    is_about_one_host = len(sources) == 1 and all(each.entity.via & sources[0].entity.via for each in destinations)
+
+    has_warned = False
+    contradictions = evaluator.pairs(sources, destinations, test.services, allowed=not test.reach)
+    for source, destination, verdict in contradictions:
+        if names_a_set and is_same_location(source.entity, destination.entity):
+            continue
+        pair = _describe_pair(source, destination, test)
+        can_rules_fix_it = not verdict.allowed or verdict.rule is not None
+        if can_rules_fix_it or is_about_one_host:
+            by_rules = f"the rule on line {verdict.rule.line} allows it" if verdict.rule else "no rule allows it"
+            yield Finding(test.line, f"{pair}: {expectation} {verdict.reason or by_rules}")
+            return
+        if not has_warned:
+            has_warned = True
+            yield Finding(test.line, f"{pair}: this pair is left out, because {verdict.reason}", fails=False)
+
+
+def _describe_pair(source: Side, destination: Side, test: Test) -> str:
+    address = destination.address if destination.entity.kind is Kind.INTERNET else None
+    services = "anything" if test.services == EVERYTHING else format_services(test.services)
+    return f"tests: {source.entity.name} to {address or destination.entity.name}, {services}"

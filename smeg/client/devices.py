@@ -1,0 +1,517 @@
+"""Adds, renews and removes devices, and builds their wg-quick config files.
+
+A device connects to the peer that added it, and can have a second file for a backup peer (`spare` in the JSON).
+Error codes call a device "static".
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from ipaddress import IPv6Address, ip_address
+from typing import NotRequired
+
+from smeg.client.device_file_names import BACKUP_SUFFIX, file_name
+from smeg.client.device_peers import DevicePeer, choose_peer
+from smeg.client.device_plan import FilePlan, plan_files
+from smeg.client.device_warnings import endpoint_warnings, notes, other_warnings
+from smeg.client.inviting import may_be_admin
+from smeg.client.polling import poll_for
+from smeg.client.wg_quick import DeviceFile
+from smeg.commands.admins import ADMIN_LIST, GRANT
+from smeg.commands.declaration import Ask
+from smeg.commands.devices import (
+    ADD_DEVICE,
+    DELETE_DEVICE,
+    DEVICE_HOST,
+    DEVICE_TEMPLATE,
+    LIST_DEVICES,
+    PREPARE_DEVICE,
+    RENEW_DEVICE,
+    AddDeviceRequest,
+    AddedDevice,
+    DeletedDevice,
+    DeviceOptions,
+    DevicePeersRequest,
+    FileTemplate,
+)
+from smeg.commands.exits import EXITS
+from smeg.commands.invitations import GUEST_INHERITED, UNRESTRICTED
+from smeg.commands.members import EVICT, MEMBERS, DeviceRow
+from smeg.commands.values import Changed
+from smeg.documents.addresses import overlay_address
+from smeg.documents.endpoints import MAX_ENDPOINTS, parse_endpoint
+from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
+from smeg.errors import LocalError, SmegError, suppress_codes
+from smeg.model.devices.files import best_endpoint
+from smeg.model.devices.proofs import create_proof, device_key
+from smeg.model.routes.load_balancing import part_of
+from smeg.util.dns_labels import label_or_text
+from smeg.util.domains import DEFAULT_ZONE, without_zone
+from smeg.util.prefixes import Network
+from smeg.util.replacing import replace
+
+GUEST_TAG_SECONDS = 20.0
+"""How long a guest's file waits for its peer to have the tag."""
+
+
+class NewDeviceFields(Changed):
+    name: str
+    address: str
+    expires: int
+    warning: NotRequired[str]
+    """Only from `export --static`, which has no `warnings`: see `AddedDevice`."""
+
+
+class NewFiles(NewDeviceFields):
+    ipv4: str
+    via: str
+    """The name of the device's peer."""
+    has_private_key: bool
+    configuration: str
+    """The file for the WireGuard app."""
+    spare: NotRequired[str]
+    """The name of the spare peer."""
+    spare_configuration: NotRequired[str]
+    remarks: list[str]
+    """Limits of these files, for their user."""
+    warnings: list[str]
+    """The `remarks` that need attention first."""
+    dns_name: str
+    """The name by which members reach the device."""
+    endpoint: str
+    port: int
+    """The UDP port that has to be open on the peer."""
+    file_name: str
+    """A name for the file that wg-quick and the apps accept."""
+    spare_file_name: NotRequired[str]
+    ends: NotRequired[int | None]
+    """With `lasts`: when the access ends unless an admin extends it, in seconds since 1970."""
+
+
+class RemovedDevice(DeletedDevice):
+    evicted: bool
+    """Whether the device belonged to another peer. Then its key is revoked for good."""
+    address: NotRequired[str]
+    """The IPv6 address of an evicted device."""
+    peer: NotRequired[str]
+    """The name of the peer that had added an evicted device."""
+
+
+@contextmanager
+def new_device(
+    ask: Ask,
+    options: DeviceOptions,
+    public_key: str | None,
+    renew: bool = False,
+    warn: Callable[[list[str]], None] = lambda warnings: None,
+    lasts: int | None = None,
+    must_resolve_offline: bool = False,
+    is_android: bool = False,
+    guest_subnets: Iterable[Network] = (),
+) -> Iterator[NewFiles]:
+    """Add or `renew` a device, and yield its config files. Without `public_key`, the files hold the only copy of a new
+    private key, so a new device is removed again if the `with` block raises.
+
+    Before anything is changed, `warn` gets the reasons why the device may be unable to connect. It may raise to abort.
+    `lasts` is an expiry that an admin can extend, in seconds. `must_resolve_offline` asks for a second DNS server.
+    `is_android` leaves that out where it can: see `FilePlan.for_android`.
+    `guest_subnets` are those that a guest may reach. The file routes them, or a warning says why it cannot.
+    """
+    mesh = options["mesh"]
+    if lasts:
+        _check_may_limit(ask, options, renew)
+    if renew:
+        peer, name = locate_device(ask, mesh, options["name"], options.get("peer"))
+        options = {**options, "name": name}
+    else:
+        request = DevicePeersRequest(mesh=mesh, peer=options.get("peer"), spare=options.get("spare"))
+        peer = choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
+    with peer.parsing():
+        plan = replace(_plan(peer, options, renew), must_resolve_offline=must_resolve_offline)
+        plan, unrouted = _with_routes(plan, guest_subnets)
+        if is_android:
+            plan = plan.for_android()
+        private_key, arguments = _request_with_key(options, plan, public_key)
+
+    backup_remarks = _backup_peer_remarks(ask, plan)
+    if warnings := list(endpoint_warnings(plan)):
+        warn(warnings)
+
+    if renew:
+        added = peer.ask(RENEW_DEVICE({**arguments, "replaces": plan.device.get("wireguard")}))
+    else:
+        added = peer.ask(ADD_DEVICE(arguments))
+
+    try:
+        with peer.parsing():
+            files = _build_files(plan, added, private_key)
+        files["warnings"] += unrouted
+        files["remarks"] += [*unrouted, *backup_remarks]
+        is_temporary = bool(lasts or (options.get("owner") and options.get("expires")))
+        _explain_access(files, added, is_temporary)
+        if added.get("guest"):
+            await_guest_tag(peer, mesh, added["name"])
+        if lasts:
+            limited = ask(GRANT({"mesh": mesh, "node": added["address"], "lasts": lasts}))
+            files["ends"] = limited["ends"]
+            files["remarks"] += (each["message"] for each in limited["warnings"])
+        yield files
+    except BaseException as error:
+        if not renew:
+            undo_add(peer.ask, mesh, added["name"], arguments["wireguard"])
+        elif isinstance(error, SmegError | OSError):
+            message = f"the old key of {added['name']} is revoked, but its new file could not be delivered: {error}"
+            raise LocalError("file-failed", message, "run `smeg-cli device renew` again") from error
+        raise
+
+
+def _with_routes(plan: FilePlan, networks: Iterable[Network]) -> tuple[FilePlan, list[str]]:
+    """The plan that also routes these networks, and a warning for each one that it cannot route."""
+    warnings = []
+    for network in networks:
+        try:
+            plan = plan.with_route(network)
+        except LocalError as error:
+            warnings.append(f"{error.problem.message}; {error.problem.hint}")
+    return plan, warnings
+
+
+def _explain_access(files: NewFiles, added: AddedDevice, is_temporary: bool) -> None:
+    if added.get("guest_inherited"):
+        files["remarks"].append(f"{GUEST_INHERITED.message}; {GUEST_INHERITED.hint}")
+    if added.get("unrestricted") and (is_temporary or added.get("guest")):
+        warning = f"{UNRESTRICTED.message}; {UNRESTRICTED.hint}"
+        files["warnings"].append(warning)
+        files["remarks"].append(warning)
+
+
+def await_guest_tag(peer: DevicePeer, mesh: str, name: str) -> None:
+    """Wait until a device's peer has its tag `guest`. Before that, it counts as a non-guest. Raises `LocalError`."""
+    if not peer.node:
+        return  # This node has signed the tag.
+    for _ in poll_for(GUEST_TAG_SECONDS):
+        device = peer.ask(PREPARE_DEVICE({"mesh": mesh, "name": name, "renew": True, "spare": ""}))
+        if device.get("guest"):
+            return
+    message = f"the peer of {name} does not have its tag `guest` after {GUEST_TAG_SECONDS:g} s, so its file is withheld"
+    raise LocalError("peer-unanswered", message, "see `smeg-cli status` on that peer, and try again")
+
+
+def check_options(ask: Ask, options: DeviceOptions) -> None:
+    """Raises `LocalError` if the peer in `options` cannot make such a file now. This changes nothing."""
+    peer = choose_peer(ask, {"mesh": options["mesh"], "peer": options.get("peer")})
+    with peer.parsing():
+        _plan(peer, options, renew=False)
+
+
+def _check_may_limit(ask: Ask, options: DeviceOptions, renew: bool) -> None:
+    if options.get("expires") or renew:
+        message = "--lasts is only for a new device without --expires"
+        raise LocalError("bad-argument", message, "leave one out; `smeg-cli grant --lasts` changes an existing device")
+    if not may_be_admin(ask, options["mesh"]):
+        raise LocalError("not-an-admin", "only an admin can use --lasts", "run this on an admin, or use --expires")
+
+
+def _plan(peer: DevicePeer, options: DeviceOptions, renew: bool) -> FilePlan:
+    mesh = options["mesh"]
+    template = peer.ask(DEVICE_TEMPLATE({"mesh": mesh}))
+    if backup := options.get("spare"):
+        backup = without_zone(backup, _zones(template))
+    device = peer.ask(PREPARE_DEVICE({"mesh": mesh, "name": options["name"], "renew": renew, "spare": backup}))
+    return plan_files(options, device, template, peer.ask(DEVICE_HOST({"mesh": mesh})), _resolve, bool(peer.node))
+
+
+def _request_with_key(
+    options: DeviceOptions, plan: FilePlan, public_key: str | None
+) -> tuple[str | None, AddDeviceRequest]:
+    """The private key, if it is generated here, and the request for the peer."""
+    if public_key is not None:
+        return None, _add_request(options, plan, _checked_key(public_key))
+    seed = _seed_in_bucket_of_peer(plan.peer)
+    key = device_key(seed)
+    arguments = _add_request(options, plan, wireguard_text(x25519_public(key)))
+    # This signature binds the key to this peer, so that no other peer can claim the device.
+    arguments["proof"] = base64(create_proof(seed, plan.peer["mesh"]["id"], plan.peer["id"]))
+    return wireguard_text(key.reveal()), arguments
+
+
+def undo_add(ask: Ask, mesh: str, name: str, public_key: str) -> None:
+    try:
+        with suppress_codes("unknown-static", "device-changed"):  # Somebody has removed or renewed it meanwhile.
+            ask(DELETE_DEVICE({"mesh": mesh, "name": name, "wireguard": public_key}))
+    except LocalError as error:
+        problem = error.problem
+        message = f"{name} was added, but a later step failed, and so did its removal: {problem.message}"
+        hint = "; then ".join(filter(None, (problem.hint, f"run `smeg-cli device remove {mesh} {name}`")))
+        raise LocalError(problem.code, message, hint) from error
+
+
+def _resolve(host: str) -> list[str]:
+    """The addresses of a host name. Empty if it does not resolve, which `endpoint_warnings` reports."""
+    with suppress(OSError):
+        found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)
+        return sorted({str(address[0]) for *_, address in found})[:MAX_ENDPOINTS]
+    return []
+
+
+def _add_request(options: DeviceOptions, plan: FilePlan, wireguard: str) -> AddDeviceRequest:
+    return {
+        "mesh": options["mesh"],
+        "name": options["name"],
+        "expires": options.get("expires"),
+        "never_expires": options.get("never_expires", False),
+        "tags": options.get("tags", []),
+        "owner": options.get("owner"),
+        "wireguard": wireguard,
+        "exit": plan.uses_exit,
+        "spare": plan.device["spare_id"],
+        "domain": plan.peer["domain"],
+        "networks": list(map(str, plan.extra_networks)),
+        "endpoint": str(plan.endpoint),
+        "endpoint_addresses": [str(each.network_address) for each in plan.endpoint_addresses],
+        "options": plan.options.fields(),
+    }
+
+
+def _seed_in_bucket_of_peer(template: FileTemplate) -> Secret:
+    """Generate key seeds until the derived address is in the peer's load-balancing bucket (32 tries on average). Other
+    meshes choose a bridge by the bucket, and the peer accepts packets only from the bridge for its own bucket."""
+    wanted = part_of(IPv6Address(template["address"]))
+    while True:
+        seed = new_secret(os.urandom)
+        address = overlay_address(template["mesh"]["id"], x25519_public(device_key(seed)))
+        if part_of(address) == wanted:
+            return seed
+
+
+def _is_spare_an_exit(ask: Ask, plan: FilePlan) -> bool:
+    spare = plan.peer["mesh"]["name"], plan.device["spare"]["name"]
+    return any((row["mesh"], row["name"]) == spare for row in ask(EXITS({}))["exits"])
+
+
+def _backup_peer_remarks(ask: Ask, plan: FilePlan) -> list[str]:
+    if "spare" not in plan.device:
+        return []
+    backup = plan.device["spare"]["name"]
+    advice = f"while {plan.peer['name']} is down, turn on the spare tunnel"
+    remarks = [f"the device does not fail over automatically: {advice}"]
+    # Members do not publish whether they use an exit node, so only a backup peer that is one is known to work.
+    if plan.uses_exit and not _is_spare_an_exit(ask, plan):
+        commands = "`smeg-cli exit use` or `exit offer`"
+        remarks.append(f"the spare tunnel reaches the internet only if {commands} was run on {backup}")
+    return remarks
+
+
+def _checked_key(text: str) -> str:
+    """Validate a public key. The `LocalError` does not quote the text, which may be a private key."""
+    with suppress(ValueError):
+        key = from_wireguard_text(text.strip())
+        is_all_zeros = not any(key)
+        if not is_all_zeros:
+            return wireguard_text(key)
+    hint = "copy the public key from the app: 44 characters, of which the last is ="
+    raise LocalError("bad-argument", "this is not a WireGuard public key", hint)
+
+
+def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) -> NewFiles:
+    name = added["name"]
+    peer = plan.peer
+    addresses = (f"{added['address']}/128", f"{added['ipv4']}/32")
+    networks = tuple(map(str, plan.allowed_ips))
+    file = DeviceFile(name, addresses, plan.dns_servers, plan.search_domains, networks, plan.mtu, private_key)
+    warnings = [*endpoint_warnings(plan), *other_warnings(plan)]
+    if warning := added.get("warning"):
+        warnings.append(warning)
+
+    files: NewFiles = {
+        "name": name,
+        "dns_name": plan.fqdn,
+        "address": added["address"],
+        "ipv4": added["ipv4"],
+        "expires": added["expires"],
+        "via": peer["name"],
+        "endpoint": str(plan.endpoint),
+        "port": peer["port"],
+        "has_private_key": private_key is not None,
+        "configuration": file.text(peer["name"], peer["wireguard"], peer["address"], str(plan.endpoint)),
+        "file_name": file_name(name),
+        "warnings": warnings,
+        "remarks": [*warnings, *notes(plan)],
+        "changed": True,
+    }
+    if backup := added.get("spare", plan.device.get("spare")):
+        endpoint = best_endpoint(map(parse_endpoint, backup["endpoints"]))
+        files["spare"] = backup["name"]
+        files["spare_file_name"] = file_name(name, BACKUP_SUFFIX)
+        files["spare_configuration"] = file.text(backup["name"], backup["wireguard"], backup["address"], endpoint)
+    return files
+
+
+def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
+    """Remove a device of this node, or else evict that of another peer. `text`: name, `NAME.PEER`, FQDN or address."""
+    name = _canonical_identifier(ask, mesh, text)
+    rows = ask(LIST_DEVICES({"mesh": mesh}))["devices"]
+    _refuse_shared_name(ask, mesh, name, rows)
+    if removed := _try_remove_own(ask, mesh, name):
+        return removed
+
+    is_listed = any(name in _identifiers(row) for row in rows)
+    if not is_listed:
+        removed = _try_evict_absent(ask, mesh, name)
+        if removed:
+            return removed
+
+    row = _find_device(rows, name)
+    if row["added_here"]:
+        removed = _try_remove_own(ask, mesh, row["name"])
+        if removed:
+            return removed
+
+    name = row["name"]
+    address = row["address"]
+    peer = row["first_peer"]
+    with suppress_codes("not-an-admin"):
+        evicted = ask(EVICT({"mesh": mesh, "node": address}))
+        return RemovedDevice(name=name, evicted=True, address=address, peer=peer, changed=evicted["changed"])
+    hint = f"run `smeg-cli device remove {mesh} {name}` on {peer}, or on an admin"
+    raise LocalError("not-an-admin", f"{name} is a device of {peer}, and this node is not an admin", hint)
+
+
+def locate_device(ask: Ask, mesh: str, text: str, peer: str | None = None) -> tuple[DevicePeer, str]:
+    """The peer of a device, and its name there. An unknown name is left for a daemon to refuse. If several peers
+    have such a device, this raises `LocalError` on an admin. On other nodes, the name means their own device."""
+    if peer:
+        return choose_peer(ask, {"mesh": mesh, "peer": peer}), label_or_text(text.partition(".")[0])
+
+    own_name = own_device_name(ask, mesh, text)
+    name = _canonical_identifier(ask, mesh, text)
+    rows = ask(LIST_DEVICES({"mesh": mesh}))["devices"]
+    _refuse_shared_name(ask, mesh, name, rows)
+    named = [row for row in rows if name in _identifiers(row)]
+    others = [row for row in named if not row["added_here"]]
+    if not others or not may_be_admin(ask, mesh) or _is_own(ask, mesh, own_name):
+        return DevicePeer(ask), own_name
+    row = _find_device(others, name)
+    return DevicePeer(ask, row["first_peer_id"]), row["name"]
+
+
+def _refuse_shared_name(ask: Ask, mesh: str, name: str, rows: Iterable[DeviceRow]) -> None:
+    """Raises `LocalError` on an admin if `name` fits both its own device and that of another peer."""
+    found = [row for row in rows if name in _identifiers(row)]
+    if all(row["added_here"] for row in found) or not _is_admin(ask, mesh):
+        return
+    if any(row["added_here"] for row in found):
+        raise _ambiguous_name_error(name, _distinct_names(found))
+    if _is_own(ask, mesh, name):  # It is not listed, for example because this node is a client now.
+        own_peer = ask(DEVICE_TEMPLATE({"mesh": mesh}))["name"]
+        own = f"{found[0]['name']}.{own_peer}"
+        raise _ambiguous_name_error(name, [own, *_distinct_names(found)])
+
+
+def _is_admin(ask: Ask, mesh: str) -> bool:
+    """Unlike `may_be_admin`, this is false on an ordinary peer after an admin has left."""
+    admin_list = ask(ADMIN_LIST({"mesh": mesh}))
+    return admin_list["root"] or any(admin["self"] for admin in admin_list["admins"])
+
+
+def _is_own(ask: Ask, mesh: str, name: str) -> bool:
+    """Unlike `list-devices`, this finds a device that has just been added."""
+    try:
+        ask(PREPARE_DEVICE({"mesh": mesh, "name": name, "renew": True, "spare": ""}))
+    except LocalError as error:
+        return error.problem.code != "unknown-static"
+    return True
+
+
+def own_device_name(ask: Ask, mesh: str, text: str) -> str:
+    """The name of this node's device that `text` refers to. An unknown name is left for the daemon to refuse."""
+    if "." not in text and ":" not in text:
+        return text
+    name = _canonical_identifier(ask, mesh, text)
+    rows = ask(LIST_DEVICES({"mesh": mesh}))["devices"]
+    return next((row["name"] for row in rows if row["added_here"] and name in _identifiers(row)), name)
+
+
+def _canonical_identifier(ask: Ask, mesh: str, text: str) -> str:
+    """Normalise an address, a name or an FQDN to the form that `device list` shows."""
+    with suppress(ValueError):
+        return str(ip_address(text))
+    if text.count(".") > 1:
+        text = without_zone(text, _zones(ask(DEVICE_TEMPLATE({"mesh": mesh}))))
+    return ".".join(map(label_or_text, text.split(".")))
+
+
+def _zones(template: FileTemplate) -> tuple[str, ...]:
+    return template["domain"], f"{template['mesh']['name']}.{DEFAULT_ZONE}"
+
+
+def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
+    """Remove a device of this node. Returns None if it has no such device."""
+    with suppress_codes("unknown-static", "static-needs-peer"):
+        deleted = ask(DELETE_DEVICE({"mesh": mesh, "name": name}))
+        removed = RemovedDevice(name=deleted["name"], evicted=False, changed=deleted["changed"])
+        if "warning" in deleted:
+            removed["warning"] = deleted["warning"]
+        return removed
+    return None
+
+
+def _try_evict_absent(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
+    """Evict a device that no peer serves now. Returns None if there is no such device.
+
+    A device in the state `removed` counts too, because a peer that was rolled back may only be hiding it.
+    """
+    absent = ask(MEMBERS({"mesh": mesh, "all": True}))["absent"]
+    devices = [row for row in absent if "peer" in row]
+    named = [row for row in devices if name in (row["id"], row["name"], f"{row['name']}.{row['peer']}")]
+    if not named:
+        return None
+
+    unserved = [row for row in named if row["state"] != "removed"]
+    if not unserved and not _is_admin(ask, mesh):
+        hint = "a backup or an upgrade of its peer may bring it back; to ban its key, run this on an admin"
+        raise LocalError("unknown-static", f"no peer lists the device {name} now", hint)
+    found = unserved or named
+    if len(found) > 1:
+        hint = f"choose one of {', '.join(row['id'] for row in found)}"
+        raise LocalError("ambiguous-node", f"several absent devices are called {name}", hint)
+
+    row = found[0]
+    evicted = ask(EVICT({"mesh": mesh, "node": row["id"]}))
+    return RemovedDevice(
+        name=row["name"], evicted=True, address=row["id"], peer=row["peer"], changed=evicted["changed"]
+    )
+
+
+def _find_device(rows: Iterable[DeviceRow], name: str) -> DeviceRow:
+    """The device with this identifier. Raises `LocalError` if none or several match."""
+    found = [row for row in rows if name in _identifiers(row)]
+    if not found:
+        raise LocalError("unknown-static", f"there is no device called {name[:40]!r}", "see `smeg-cli device list`")
+    if len(found) > 1:
+        raise _ambiguous_name_error(name, _distinct_names(found))
+    return found[0]
+
+
+def _ambiguous_name_error(name: str, choices: Iterable[str]) -> LocalError:
+    hint = f"choose one of {', '.join(sorted(choices))}"
+    return LocalError("ambiguous-node", f"several peers have a device called {name}", hint)
+
+
+def _distinct_names(rows: Iterable[DeviceRow]) -> list[str]:
+    """NAME.PEER for each device, or its address if two peers have the same name too."""
+    names = {row["address"]: _qualified_name(row) for row in rows}
+    counts = Counter(names.values())
+    return [name if counts[name] == 1 else address for address, name in names.items()]
+
+
+def _identifiers(row: DeviceRow) -> tuple[str | None, ...]:
+    return row["name"], _qualified_name(row), row["address"], row["ipv4"]
+
+
+def _qualified_name(row: DeviceRow) -> str:
+    return f"{row['name']}.{row['first_peer']}"

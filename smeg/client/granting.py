@@ -1,0 +1,62 @@
+"""Grants a node a missing permission if this node is an admin, and otherwise builds hints on how to ask an admin."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from smeg.commands.admins import GRANT
+from smeg.commands.declaration import Ask
+from smeg.commands.details import SHOW
+from smeg.commands.node import STATUS
+from smeg.commands.values import SHORT_ID_LENGTH, MeshName
+from smeg.errors import LocalError, SmegError
+from smeg.util.dns_labels import is_label
+from smeg.util.wording import with_admin_names
+
+
+def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit_: bool = False) -> bool:
+    """Allow a node to advertise `prefixes`, or to be an exit node. Returns False if this node is not an admin or not an
+    active member of the mesh. Raises `LocalError` for any other failure."""
+    try:
+        ask(GRANT({"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_}))
+    except LocalError as error:
+        if error.problem.code == "not-an-admin" or _is_inactive(ask, mesh):
+            return False
+        raise
+    return True
+
+
+def grant_hint(ask: Ask, mesh: str, mesh_name: str, node: str, options: str) -> str:
+    """The hint for a command that has failed because `node` lacks a permission."""
+    command = f"smeg-cli grant {mesh_name} {name_for_command(ask, mesh, node)} {options}"
+    return hint_with_admins(ask, mesh, f"run `{command}` on an admin's machine, then run this again")
+
+
+def name_for_command(ask: Ask, mesh: str, node: str) -> str:
+    """How a suggested command refers to a member: by its name, or its short id if the name is ambiguous or unknown."""
+    with suppress(SmegError):
+        if (member := ask(SHOW({"mesh": mesh, "name": node}))["member"]) and is_label(member["name"]):
+            resolved = ask(SHOW({"mesh": mesh, "name": member["name"]}))["member"]
+            if resolved is not None and resolved["node"] == member["node"]:
+                return member["name"]
+    return node[:SHORT_ID_LENGTH]
+
+
+def hint_with_admins(ask: Ask, mesh: str, hint: str) -> str:
+    """Insert the names of the mesh's admins into a hint, if the daemon reports them."""
+    with suppress(SmegError):
+        if rows := ask(STATUS({"mesh": mesh}))["meshes"]:
+            return with_admin_names(hint, rows[0]["admins"])
+    return hint
+
+
+def not_an_admin(ask: Ask, mesh: MeshName) -> LocalError:
+    """The `not-an-admin` error, for a command that checks the permission before it sends a request."""
+    hint = f"run this on an admin's machine; `smeg-cli admin list {mesh['name']}` lists all admins"
+    message = f"this node is not an admin of {mesh['name']}"
+    return LocalError("not-an-admin", message, hint_with_admins(ask, mesh["id"], hint))
+
+
+def _is_inactive(ask: Ask, mesh: str) -> bool:
+    return any(row["id"] == mesh and row["state"] != "active" for row in ask(STATUS({}))["meshes"])

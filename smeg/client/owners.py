@@ -1,0 +1,176 @@
+"""Finds and ends all access of one person: her members, devices, tokens and admin roles."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple, TypedDict
+
+from smeg.acl.guest_rule import Line, lines_naming
+from smeg.client.inviting import fetch_tokens
+from smeg.commands.admins import ADMIN_LIST, ADMIN_REMOVE, AdminRow, RemovedAdmin
+from smeg.commands.declaration import Ask
+from smeg.commands.invitations import CANCEL_TOKEN
+from smeg.commands.members import EVICT, Evicted
+from smeg.commands.owners import OWNED_MACHINES, OwnedMachine, OwnedMachines, OwnedRole, OwnedToken
+from smeg.commands.rules import RULES
+from smeg.commands.values import Changed, ProblemRow, problem_row
+from smeg.errors import LocalError, Problem, suppress_codes
+from smeg.model.settings.owners import SIGNED_IN, WHO_IS_WHO, Owner, is_called
+from smeg.util.dns_labels import label_or_text
+from smeg.util.replacing import replace
+
+
+class RuleLine(TypedDict):
+    line: int
+    text: str
+
+
+class EvictedMachines(Changed):
+    evictions: list[Evicted]
+    failures: list[ProblemRow]
+    """One for each machine or token that still has access."""
+    warnings: list[ProblemRow]
+
+
+class EvictedOwner(EvictedMachines):
+    cancelled_tokens: list[str]
+    removed_admins: list[RemovedAdmin]
+    """The admin roles that no eviction has ended, such as that of a machine which has another owner now."""
+    rules: list[RuleLine]
+    """The access rules that name this person. They stay."""
+
+
+class OwnerAccess(NamedTuple):
+    id: str
+    machines: list[OwnedMachine]
+    tokens: list[OwnedToken]
+    admin_roles: Sequence[OwnedRole] = ()
+
+
+def list_owned(ask: Ask, mesh: str) -> OwnedMachines:
+    """All machines and tokens that have an owner. Raises `LocalError`."""
+    return ask(OWNED_MACHINES({"mesh": mesh, "departed": True, "tokens": True}))
+
+
+def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
+    """`owner` is a name or an id. Raises `LocalError` unless exactly one person has it."""
+    name = label_or_text(owner.removeprefix("user:"))
+    listed = list_owned(ask, mesh)
+    machines = [row for row in listed["machines"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
+    tokens = [row for row in listed["tokens"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
+    roles = [row for row in listed["admin_roles"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
+
+    # For each matching owner, something of hers by which the user can tell her from a namesake.
+    examples = {row["owner_id"]: f"the token {row['id']}" for row in tokens}
+    examples |= {row["owner_id"]: row["name"] for row in roles}
+    examples |= {row["owner_id"]: row["name"] for row in machines}
+    if not examples:
+        hint = "see `smeg-cli owners`"
+        raise LocalError("unknown-owner", f"no machine or token belongs to {name[:60]!r}", hint)
+    if len(examples) > 1:
+        hint = "give " + " or ".join(f"{id_} (the owner of {example})" for id_, example in examples.items())
+        if any(id_.startswith(SIGNED_IN) for id_ in examples):
+            hint += f"; {WHO_IS_WHO}"
+        raise LocalError("ambiguous-owner", f"several people are called {name}", hint)
+    return OwnerAccess(next(iter(examples)), machines, tokens, roles)
+
+
+def rule_lines(lines: Iterable[Line]) -> list[RuleLine]:
+    return [{"line": each.number, "text": each.text} for each in lines]
+
+
+def rules_naming(ask: Ask, mesh: str, access: OwnerAccess) -> list[RuleLine]:
+    """The access rules that name this person. Raises `LocalError`."""
+    held: list[OwnedMachine | OwnedToken | OwnedRole] = [*access.machines, *access.tokens, *access.admin_roles]
+    names = {f"tag:{access.id}", *(f"user:{each['owner']}" for each in held)}
+    text = ask(RULES({"mesh": mesh}))["text"]
+    return rule_lines(lines_naming(text, names)) if text else []
+
+
+def remaining_rules(lines: Iterable[RuleLine]) -> Iterator[Problem]:
+    for each in lines:
+        message = f"line {each['line']} of the rules stays, also for a later owner of that name: {each['text']}"
+        yield Problem("rule-remains", message, "remove it with `smeg-cli rules edit`")
+
+
+def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> EvictedOwner:
+    """Cancel a person's tokens, and then evict her machines, also one that has joined meanwhile."""
+    cancelled = []
+    failures = []
+    for token in access.tokens:
+        try:
+            cancelled.append(ask(CANCEL_TOKEN({"mesh": mesh, "token": token["id"]}))["id"])
+        except LocalError as error:
+            failures.append(failure_row(f"the token {token['id']}", error))
+
+    listed = ask(OWNED_MACHINES({"mesh": mesh, "owner": access.id, "departed": True}))["machines"]
+    machines = {each["id"]: each for each in (*access.machines, *listed)}
+    result = evict_machines(ask, mesh, list(machines.values()), reason)
+
+    removed = []
+    for admin, name in _remaining_roles(ask, mesh, access):
+        try:
+            removed.append(_remove_role(ask, mesh, admin, name))
+        except LocalError as error:
+            failures.append(failure_row(f"the admin role of {name}", error))
+    result["failures"] += failures
+    result["warnings"] += map(problem_row, _remaining_tokens(ask, mesh))
+
+    rules = []
+    try:
+        rules = rules_naming(ask, mesh, access)
+    except LocalError as error:  # The evictions are done, and must be reported.
+        result["warnings"].append(problem_row(error.problem))
+    result["warnings"] += map(problem_row, remaining_rules(rules))
+
+    changed = result["changed"] or bool(cancelled or removed)
+    return {**result, "cancelled_tokens": cancelled, "removed_admins": removed, "rules": rules, "changed": changed}
+
+
+def _remaining_roles(ask: Ask, mesh: str, access: OwnerAccess) -> Iterator[tuple[AdminRow, str]]:
+    """This person's admin roles that have survived the evictions, with the names of their machines."""
+    names = {role["key"]: role["name"] for role in access.admin_roles}
+    for admin in ask(ADMIN_LIST({"mesh": mesh}))["admins"]:
+        if admin["key"] in names:
+            yield admin, names[admin["key"]]
+
+
+def _remove_role(ask: Ask, mesh: str, admin: AdminRow, name: str) -> RemovedAdmin:
+    if admin["self"]:
+        hint = f"to give up the role, run `smeg-cli admin remove {mesh} {name}`"
+        raise LocalError("evict-self", "this is the node itself", hint)
+    return {**ask(ADMIN_REMOVE({"mesh": mesh, "node": admin["key"]})), "removed": name}
+
+
+def _remaining_tokens(ask: Ask, mesh: str) -> Iterator[Problem]:
+    listed = fetch_tokens(ask, mesh, everything=False)
+    ids = [row["id"] for row in listed["tokens"] if "owner" not in row]
+    ids += [row["id"] for row in listed["other_tokens"] if "owner" not in row]
+    known = f": {', '.join(ids)}" if ids else "; this admin knows none, but another may"
+    if ids or not all(admin["self"] for admin in ask(ADMIN_LIST({"mesh": mesh}))["admins"]):
+        hint = "run `smeg-cli list-tokens` on each admin, and cancel those that this person may have"
+        yield Problem("token-still-valid", f"tokens without an owner stay valid{known}", hint)
+
+
+def failure_row(subject: str, error: LocalError) -> ProblemRow:
+    if error.problem.code == "not-an-admin":
+        raise error
+    return problem_row(replace(error.problem, message=f"{subject}: {error.problem.message}"))
+
+
+def evict_machines(ask: Ask, mesh: str, machines: Sequence[OwnedMachine], reason: str) -> EvictedMachines:
+    """A failure does not spare the other machines. Devices go first, because their peer may be among the members."""
+    evictions = []
+    failures = []
+    warnings = []
+    for machine in sorted(machines, key=lambda each: not each["device"]):
+        try:
+            with suppress_codes("unknown-node"):  # An earlier eviction has removed it, too.
+                evictions.append(ask(EVICT({"mesh": mesh, "node": machine["id"], "reason": reason})))
+        except LocalError as error:
+            failures.append(failure_row(machine["name"], error))
+
+    if any(machine["owner_id"].startswith(SIGNED_IN) for machine in machines):
+        message = "this person can join again while the provider and the sign-on policy accept them"
+        warnings.append(problem_row(Problem("may-sign-in", message, "disable the account at the provider")))
+    return {"evictions": evictions, "failures": failures, "warnings": warnings, "changed": bool(evictions)}

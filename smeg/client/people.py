@@ -1,0 +1,143 @@
+"""Lists the people who own machines or tokens, and extends a person's access."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter, defaultdict
+from typing import TypedDict
+
+from smeg.client.owners import OwnerAccess, failure_row, list_owned
+from smeg.commands.admins import GRANT
+from smeg.commands.declaration import Ask
+from smeg.commands.owners import OwnedMachine, OwnedRole, OwnedToken
+from smeg.commands.values import Changed, ProblemRow, problem_row
+from smeg.crdt.inventory import State
+from smeg.errors import LocalError, Problem
+from smeg.model.settings.owners import SIGNED_IN, ordinary_tags
+
+
+class PersonRow(TypedDict):
+    id: str
+    name: str
+    title: str
+    """The name, with the id if several people have that name."""
+    signs_in: bool
+    """Whether a sign-on service has admitted this person."""
+    machines: list[OwnedMachine]
+    """Members and devices, including the absent ones that could return."""
+    tokens: list[OwnedToken]
+    """The invitations that can still be used."""
+    tags: list[str]
+    next_expiry: int | None
+    """The earliest expiry that lies ahead, in seconds since 1970. Invitations count only while she has no machine."""
+    admin_roles: list[OwnedRole]
+    """The machines that were admins while this person owned them, and still are."""
+
+
+class People(TypedDict):
+    owners: list[PersonRow]
+
+
+class ExtendedOwner(Changed):
+    extended: list[OwnedMachine]
+    """The machines with their new expiries."""
+    unchanged: list[OwnedMachine]
+    """The machines that are permanent, or that expire later anyway."""
+    failures: list[ProblemRow]
+    warnings: list[ProblemRow]
+
+
+def list_people(ask: Ask, mesh: str) -> People:
+    """A row for each person who owns a machine, an invitation or an admin role, sorted by title."""
+    listed = list_owned(ask, mesh)
+    now = time.time()
+
+    # Group everything by the id of its owner.
+    machines: defaultdict[str, list[OwnedMachine]] = defaultdict(list)
+    tokens: defaultdict[str, list[OwnedToken]] = defaultdict(list)
+    roles: defaultdict[str, list[OwnedRole]] = defaultdict(list)
+    names = {}
+    for role in listed["admin_roles"]:
+        roles[role["owner_id"]].append(role)
+        names[role["owner_id"]] = role["owner"]
+    for token in listed["tokens"]:
+        tokens[token["owner_id"]].append(token)
+        names[token["owner_id"]] = token["owner"]
+    for machine in listed["machines"]:
+        machines[machine["owner_id"]].append(_marked_if_expired(machine, now))
+        names[machine["owner_id"]] = machine["owner"]
+    people_per_name = Counter(names.values())
+
+    def row(id_: str, name: str) -> PersonRow:
+        present = [machine for machine in machines[id_] if not has_departed(machine)]
+        held: list[OwnedMachine | OwnedToken] = [*present, *tokens[id_]]
+
+        # Invitations count only for a person without machines. `extend_access` does not extend an invitation, so an
+        # unused one would remain the next expiry, and hide the new one of the machines.
+        expiring = present if present else tokens[id_]
+        expiries = [each.get("ends") for each in expiring]
+        return {
+            "id": id_,
+            "name": name,
+            "title": name if people_per_name[name] == 1 else f"{name} ({id_})",
+            "signs_in": id_.startswith(SIGNED_IN),
+            "machines": machines[id_],
+            "tokens": tokens[id_],
+            "tags": sorted({tag for each in held for tag in ordinary_tags(each["tags"])}),
+            "next_expiry": min((ends for ends in expiries if ends and ends > now), default=None),
+            "admin_roles": roles[id_],
+        }
+
+    rows = [row(id_, name) for id_, name in names.items()]
+    return {"owners": sorted(rows, key=lambda each: each["title"])}
+
+
+def _marked_if_expired(machine: OwnedMachine, now: float) -> OwnedMachine:
+    if has_departed(machine) or machine["ends"] is None or machine["ends"] > now:
+        return machine
+    return {**machine, "state": State.EXPIRED.value}
+
+
+def has_departed(machine: OwnedMachine) -> bool:
+    return State(machine.get("state", State.PRESENT)).is_departed
+
+
+def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int, *, from_expiry: bool = False) -> ExtendedOwner:
+    """Give each temporary machine at least `lasts` seconds. One that has left gets nothing.
+
+    The time counts from now or, with `from_expiry`, from the machine's own expiry if that lies ahead."""
+    result = ExtendedOwner(extended=[], unchanged=[], failures=[], warnings=[], changed=False)
+    present = [machine for machine in access.machines if not has_departed(machine)]
+    for machine in present:
+        seconds = _new_duration(machine["ends"], lasts, from_expiry)
+        if seconds is None:
+            result["unchanged"].append(machine)
+            continue
+        try:
+            granted = ask(GRANT({"mesh": mesh, "node": machine["id"], "lasts": seconds, "extend": True}))
+        except LocalError as error:
+            result["failures"].append(failure_row(machine["name"], error))
+        else:
+            group = result["extended"] if granted["changed"] else result["unchanged"]
+            group.append({**machine, "ends": granted["ends"]})
+            result["warnings"] += [each for each in granted["warnings"] if each not in result["warnings"]]
+
+    if any(_new_duration(token.get("ends"), lasts, from_expiry) for token in access.tokens):
+        message = "an open invitation keeps its expiry"
+        hint = "extend the access again after the machine has joined"
+        result["warnings"].append(problem_row(Problem("invitation-not-extended", message, hint)))
+    if result["extended"] and access.id.startswith(SIGNED_IN):
+        # The sign-on service shortens a person's access when it refuses them. A past refusal is not applied again.
+        message = "this person signs in: a new refusal shortens this access, but an earlier one does not"
+        result["warnings"].append(problem_row(Problem("may-sign-in", message, "see `smeg-sso status` on its host")))
+    return {**result, "changed": bool(result["extended"])}
+
+
+def _new_duration(ends: int | None, lasts: int, from_expiry: bool) -> int | None:
+    """The seconds from now that an extension gives. None if the access is permanent, or lasts that long already."""
+    if ends is None:
+        return None
+    remaining = max(0, ends - int(time.time()))
+    if from_expiry:
+        return remaining + lasts
+    return lasts if lasts > remaining else None

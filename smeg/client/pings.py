@@ -1,0 +1,152 @@
+"""Pings several members at once, or one traced destination, and explains if the access rules (ACL) block it."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+import time
+from collections.abc import Iterable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from typing import TypedDict
+
+from smeg.client.granting import hint_with_admins
+from smeg.client.overlay import Overlay
+from smeg.commands.declaration import Ask
+from smeg.commands.routes import Trace
+from smeg.commands.rules import ALLOWED
+from smeg.edges.netstack.client import ping_in_mesh
+from smeg.edges.system.commands import c_locale_environment
+from smeg.edges.system.install_hints import install_hint
+from smeg.errors import LocalError, Problem, suppress_codes
+
+MAX_PINGED = 8
+"""How many members `up` and `rotate-key` ping at most."""
+_REPLY_TIMEOUT = 2
+"""Seconds to wait for each reply."""
+_NO_VERDICT_CODES = ("unknown-node", "ambiguous-node", "documents-lost")
+"""The error codes with which the daemon says that it cannot evaluate the access rules for an address."""
+_SUMMARY = re.compile(r"(\d+) packets transmitted, (\d+) (?:packets )?received")
+_RTTS = re.compile(r"= ([\d.]+)/([\d.]+)/([\d.]+)")
+
+
+class PingSummary(TypedDict):
+    sent: int
+    received: int
+    least_ms: float | None
+    mean_ms: float | None
+    most_ms: float | None
+
+
+class Pinged(Trace, PingSummary):
+    """The path to a destination, with the ping statistics."""
+
+
+def ping_destination(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
+    """Ping the destination of a `why` response `count` times, and add the statistics. Without a reply, the notes have
+    ping's last error and, given `ask`, a denial by the access rules. Raises `LocalError`: `no-ping`, `not-reached`."""
+    proxy_socket = None if "interface" in path else Overlay(ask).proxy_socket
+    if proxy_socket:
+        *errors, output = ping_without_kernel(proxy_socket, path, count)
+    else:
+        done = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=c_locale_environment())
+        output = done.stdout.decode(errors="replace")
+        errors = done.stderr.decode(errors="replace").splitlines()
+
+    result: Pinged = {**path, **parse_ping_summary(output)}
+    if result["received"]:
+        return result
+
+    if errors:
+        result["notes"] = [*result["notes"], errors[-1]]
+    denial = denial_of_ping(ask, path) if ask is not None else None
+    if denial:
+        result["notes"] = [*result["notes"], denial.message, denial.hint]
+    return result
+
+
+def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
+    """The problem if the access rules of a mesh on the path deny pings from this node. Otherwise None."""
+    verdict = None
+    with suppress_codes(*_NO_VERDICT_CODES):
+        verdict = ask(ALLOWED({"destination": path["destination"], "port": "icmp"}))
+    if not verdict or verdict["allowed"]:
+        return None
+    is_mesh_on_path = any(step["mesh"] == verdict["mesh"] for step in path["steps"])
+    if not is_mesh_on_path:
+        return None
+
+    source = verdict["from"]
+    mesh = verdict["mesh"]
+    others = "" if verdict["services"] == "nothing" else f"; they allow only {verdict['services']}"
+    message = f"the access rules (ACL) of {mesh} block ping from {source} to {verdict['to']}{others}"
+    rule = f"- {{from: {source}, to: {verdict['to']}, ports: icmp}}"
+    hint = f"to allow ping, run `smeg-cli rules edit {mesh}` on an admin, and add `{rule}`"
+    return Problem("denied", "; ".join((message, *verdict["notes"])), hint_with_admins(ask, mesh, hint))
+
+
+def ping_without_kernel(proxy_socket: str, path: Trace, count: int) -> Iterator[str]:
+    """Ping under userspace networking. Yields a line for each request, and then a summary like that of ping."""
+    _check_has_path(path)
+    address = path["destination"]
+    times = []
+    began = time.monotonic()
+    for number in range(count):
+        due_at = began + number  # One request per second.
+        time.sleep(max(0, due_at - time.monotonic()))
+        try:
+            times.append(1000 * ping_in_mesh(proxy_socket, address, _REPLY_TIMEOUT, is_self_test=False))
+            yield f"reply from {address}: time={times[-1]:.2f} ms"
+        except OSError as error:
+            yield f"no reply from {address}: {error.strerror or error}"
+
+    rtts = ""
+    if times:
+        mean = sum(times) / len(times)
+        rtts = f", rtt min/avg/max = {min(times):.3f}/{mean:.3f}/{max(times):.3f} ms"
+    yield f"{count} packets transmitted, {len(times)} received{rtts}"
+
+
+def _check_has_path(path: Trace) -> None:
+    # Ping even if the tunnel to the first hop is not responding, because it may have recovered.
+    if not path["reached"] and not path["steps"]:
+        message = f"there is no path to {path['name'] or path['destination']}: {path['problem']}"
+        raise LocalError("not-reached", message, "run `smeg-cli doctor` to check this host")
+
+
+def ping_command(path: Trace, count: int) -> list[str]:
+    _check_has_path(path)
+    program = shutil.which("ping")
+    if program is None:
+        raise LocalError("no-ping", "`ping` is not installed", install_hint("iputils-ping"))
+    return [program, "-n", "-c", str(count), "-W", str(_REPLY_TIMEOUT), path["destination"]]
+
+
+def without_repeats(lines: Iterable[bytes]) -> Iterator[bytes]:
+    """ping's output, with each error only once between two replies."""
+    seen: set[bytes] = set()
+    for line in lines:
+        text = re.sub(rb"seq=\d+", b"", line)
+        is_reply = b"ttl=" in line.lower()
+        if is_reply:
+            seen.clear()
+        if text not in seen:
+            seen.add(text)
+            yield line
+
+
+def parse_ping_summary(output: str) -> PingSummary:
+    """Parse the packet counts and RTTs of iputils' or BusyBox's ping. The RTTs are None if no reply has arrived."""
+    counts = _SUMMARY.search(output)
+    times = _RTTS.search(output)
+    sent, received = map(int, counts.groups()) if counts else (0, 0)
+    least, mean, most = map(float, times.groups()) if times else (None, None, None)
+    return {"sent": sent, "received": received, "least_ms": least, "mean_ms": mean, "most_ms": most}
+
+
+def ping_all(addresses: Mapping[str, str], timeout: float, source: str = "::", ask: Ask | None = None) -> list[str]:
+    """Ping each value of `addresses`, in parallel. Returns the keys of those that replied."""
+    overlay = Overlay(ask)
+    with ThreadPoolExecutor(MAX_PINGED) as pool:
+        times = pool.map(lambda address: overlay.test_tunnel(address, timeout, source), addresses.values())
+        return [name for name, seconds in zip(addresses, times, strict=True) if seconds is not None]

@@ -1,0 +1,12 @@
+"""TODO: describe. From `actors.control.reports.metrics.families`."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+
+class ProcessUsage(Struct, frozen=True):
+    memory: int = 0
+    """Resident bytes."""
+    cpu: float = 0.0
+    """Seconds of CPU time."""

@@ -1,0 +1,31 @@
+"""TODO: describe. From `actors.routing_table.path_vector`."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from smeg.documents.keys import NodeKey
+from smeg.model.routes.advertised_routes import AdvertisedRoute
+
+
+class CandidateRoute(Struct, frozen=True):
+    """An advertised route that this node can use for some parts of a prefix, and the mesh in which it begins."""
+
+    mesh: str
+    route: AdvertisedRoute
+    mask: int
+    is_last_resort: bool = False
+    """Whether the next hop reports a fault of this prefix."""
+
+    @property
+    def via(self) -> NodeKey:
+        return self.route.hops[-1].node
+
+    @property
+    def is_originator(self) -> bool:
+        """Whether the next hop originates the prefix, as a subnet router or an exit node does."""
+        return not self.route.hops[-1].mesh
+
+    @property
+    def leads_into_mesh(self) -> bool:
+        return bool(self.route.hops[0].mesh)

@@ -1,0 +1,32 @@
+"""Defines the interface of a core: the sans-I/O state machine that holds the logic of an actor.
+
+The actor passes in messages, time and random numbers, so every run is reproducible, and sends what the core returns.
+A core usually inherits `settle` and `next_deadline` from `smeg.util.schedule.Scheduled`, which calls the core's `act`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Protocol
+
+from smeg.errors import Problem
+
+Message = Any
+"""One of the immutable values in `messages`."""
+
+
+class Core(Protocol):
+    def begin(self, now: float) -> Iterable[Message]:
+        """Called once, before all other methods."""
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        """Process one message. Returns the messages to send. `now` is in monotonic seconds."""
+
+    def settle(self, now: float) -> Iterable[Message]:
+        """Do deferred work, batched over all messages since the last call. Called when the inbox is empty."""
+
+    def next_deadline(self) -> float | None:
+        """When the actor's timer has to wake the core, in monotonic seconds; None for never."""
+
+    def problems(self) -> Iterable[Problem]:
+        """All problems that the core has now, for `status`. Called after each `settle`, so it has to be cheap."""

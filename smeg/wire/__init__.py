@@ -1,0 +1,1 @@
+"""Defines what nodes send to each other: gossip payloads, heartbeats and WireGuard's headers."""

@@ -1,0 +1,151 @@
+"""`non-guests` in the rules, what guests gain by `all`, and the names that keep their machines."""
+
+import json
+from ipaddress import ip_network
+from itertools import permutations
+from random import Random
+
+import pytest
+
+from smeg.acl.access import indexes
+from smeg.acl.differences import differences, guest_gains
+from smeg.acl.entities import Kind
+from smeg.acl.named_members import NamedMembers
+from smeg.acl.rebinding import stale_names
+from smeg.acl.services import Service
+from smeg.acl.signed_rules import NO_RULES, check, pack, unpack
+from smeg.acl.targets import targets
+from smeg.util.replacing import replace
+from tests.acl.entities import ADA, BO, CY, ENTITIES, EXIT, MESH, PHONE, SHARED, WEB, key, member
+from tests.acl.random_meshes import MESHES, Kernels, is_packet, machines, random_mesh
+
+PRIYA = member("priya", 9, "guest")
+WITH_GUEST = (*ENTITIES, PRIYA)
+STAFF_ONLY = "allow: [{from: non-guests}]"
+SSH = Service("tcp", 22, 22)
+
+
+def signed(text, entities=WITH_GUEST, **options):
+    checked = check(text, entities, MESHES, **options)
+    assert not checked.mistakes
+    return unpack(pack(checked.signed))
+
+
+def matched(rules, entities):
+    return {entities[i].name for i in indexes(rules.access(entities).bitmap("non-guests"))}
+
+
+def as_guest(entity):
+    return replace(entity, tags=entity.tags | {"guest"})
+
+
+def test_the_name_follows_the_tags_and_leaves_out_what_a_guest_serves():
+    rules = signed(STAFF_ONLY)
+    assert (rules.names, stale_names(rules, WITH_GUEST)) == ({}, [])
+    assert matched(rules, WITH_GUEST) == {"ada", "bo", "cy", "web", "phone", SHARED.name}
+    assert matched(rules, (ADA, WEB, as_guest(PHONE), SHARED, EXIT)) == {"ada", "web", SHARED.name}
+    assert matched(rules, (ADA, member("new", 7), as_guest(WEB), PHONE, SHARED, EXIT)) == {"ada", "new"}
+
+
+def test_a_group_or_a_bound_machine_of_that_name_takes_precedence_but_no_newcomer():
+    group = signed(f"groups: {{non-guests: [bo]}}\n{STAFF_ONLY}")
+    assert (matched(group, WITH_GUEST), group.uses_non_guests) == ({"bo"}, False)
+
+    namesake = replace(PRIYA, name="non-guests")
+    entities = (ADA, namesake, EXIT)
+    checked = check(STAFF_ONLY, entities, {})
+    assert matched(checked.signed, entities) == {"ada"}
+    assert "is also the name of a machine" in checked.warnings[0][1]
+
+    bound = signed(STAFF_ONLY, entities, current=replace(checked.signed, names={"non-guests": (namesake.id,)}))
+    assert (matched(bound, entities), bound.uses_non_guests) == ({"non-guests"}, False)
+
+
+def test_the_tests_of_a_file_know_the_name_and_a_future_guest():
+    tests = "tests: [{from: tag:guest, to: ada, reach: no}, {from: non-guests, to: non-guests, port: 22, reach: yes}]"
+    assert not check(f"{STAFF_ONLY}\n{tests}", ENTITIES, {}).mistakes
+    assert check(f"allow: [{{from: all}}]\n{tests}", ENTITIES, {}).mistakes
+
+
+@pytest.mark.parametrize("seed", range(25))
+def test_the_filters_treat_non_guests_like_a_list_of_them(seed):
+    random = Random(seed)
+    hosts = (Kind.MEMBER, Kind.DEVICE)
+    entities = [
+        as_guest(each) if each.kind in hosts and random.random() < 0.3 else each for each in random_mesh(random)
+    ]
+    guest_members = [each.via for each in entities if each.kind is Kind.MEMBER and "guest" in each.tags]
+    others = [each for each in entities if "guest" not in each.tags and each.via not in guest_members]
+    # A site names exactly one subnet here, whereas a prefix would also name those within it.
+    entities = [each for each in entities if each.kind is not Kind.NETWORK or each.site]
+    listed = [each.name for each in others if each.kind in hosts] + [
+        f"site:{each.site}" for each in others if each.site
+    ]
+    allow = random.choice([[{"from": "non-guests"}], [{"to": "non-guests", "ports": 22}]])
+    by_name = Kernels(signed(json.dumps({"allow": allow}), entities), entities)
+    by_list = Kernels(signed(json.dumps({"groups": {"non-guests": listed}, "allow": allow}), entities), entities)
+    for one, other in permutations(machines(entities), 2):
+        if one.entity is not None and is_packet(one, other, entities):
+            assert by_name.pass_on(one, other, SSH) == by_list.pass_on(one, other, SSH), (one, other)
+
+
+@pytest.mark.parametrize("guests", [0, 1, 5])
+def test_a_filter_admits_each_of_many_unnamed_members_but_no_address_that_it_does_not_know(guests):
+    staff = [member(f"m{number}", number) for number in range(100, 160)]
+    visitors = [member(f"g{number}", number, "guest") for number in range(200, 200 + guests)]
+    members = {min(each.via): each for each in (ADA, *staff, *visitors)}
+    rules = signed(STAFF_ONLY)
+    relevant = NamedMembers(rules, key("ada")).relevant(members, (EXIT,))
+    own = targets(rules.access(relevant), key("ada"), [MESH])[0]
+    assert all(own.allows(each.real_prefix, SSH) for each in staff)
+    assert not any(own.allows(each.real_prefix, SSH) for each in visitors)
+    assert not own.allows(ip_network("fd53::ffff"), SSH)
+
+
+HER_RULE = "{from: priya, to: web, ports: 22}"
+LIMITED = f"allow: [{{from: non-guests}}, {HER_RULE}]"
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "gains"),
+    [
+        (LIMITED, "allow: [{from: all, to: ada, ports: 80}]", ["80 on ada"]),
+        (LIMITED, "allow: [{to: web, ports: [22/tcp, icmp]}]", ["icmp on web"]),
+        (LIMITED, "groups: {we: [all]}\nallow: [{from: we, to: bo}]", ["everything on bo"]),
+        (LIMITED, "allow: [{from: all, to: web, ports: 22}]", []),
+        (LIMITED, "allow: [{from: all, to: ada}, {from: tag:guest, to: ada}]", []),
+        (LIMITED, "allow: [{from: priya}]", []),
+        (None, "allow: [{from: all}]", []),
+    ],
+)
+def test_a_guest_gains_only_what_is_new_and_not_given_to_her_by_name(before, after, gains):
+    found = guest_gains(signed(before) if before else NO_RULES, signed(after), WITH_GUEST)
+    assert [str(each) for each in found] == [f"gained by priya: {each}" for each in gains]
+
+
+def test_a_removal_of_the_rules_is_a_gain_only_if_there_are_guests():
+    assert {each.sources for each in guest_gains(signed(LIMITED), NO_RULES, WITH_GUEST)} == {"priya"}
+    assert not guest_gains(signed(LIMITED), NO_RULES, ENTITIES)
+
+
+def test_the_first_rule_takes_access_only_from_guests():
+    assert {each.sources for each in differences(NO_RULES, signed(STAFF_ONLY), WITH_GUEST)} == {"priya"}
+
+
+def test_a_renamed_machine_keeps_its_name_in_the_rules_until_another_takes_it():
+    text = "allow: [{from: ada, to: bo}]"
+    current = signed(text)
+    renamed = (ADA, replace(BO, name="storage"), EXIT)
+    checked = check(text, renamed, {}, current)
+    assert (checked.signed.names, checked.mistakes) == (current.names, [])
+    assert checked.warnings == [(1, "bo: is now called storage; these rules still mean that machine")]
+    assert check(text, (*renamed, replace(CY, name="bo")), {}, current).rebound == ("bo",)
+    assert "is no member" in check(text, (ADA, EXIT), {}, current).mistakes[0][1]
+
+
+def test_kept_bindings_survive_an_eviction_and_a_namesake():
+    text = "allow: [{from: [ada, user:al], to: bo}]"
+    current = signed(text, (*ENTITIES, member("a1", 20, "sso--aaaa", "sso-name--al")))
+    now = (replace(CY, name="bo"), member("a2", 21, "sso--bbbb", "sso-name--al"), EXIT)
+    checked = check(text, now, {}, current, keep_bindings=True)
+    assert (checked.signed.names, checked.mistakes, checked.rebound) == (current.names, [], ())

@@ -1,0 +1,84 @@
+"""Notes: things worth knowing about a node on which nothing is wrong."""
+
+from __future__ import annotations
+
+from actors.control.reports.shared.mesh_view import MeshView
+from actors.control.reports.status.notes import duplicate_name_notes, general_notes
+from smeg import messages as m
+from smeg.documents.certificates import Role
+from smeg.documents.keys import node_key
+from smeg.documents.records import OwnRecord, Route
+from smeg.errors import Problem
+from smeg.model.membership.members import Members
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.util.replacing import replace
+from tests.helpers.builders import MadeMesh, NodeStore, grant, secret
+
+PLAIN = RoutePolicy()
+
+
+def notes(views: list[MeshView], keys: m.KeysWithoutBackup, policy: RoutePolicy = PLAIN) -> list[Problem]:
+    return general_notes(views, node_key(secret("own")), keys, policy)
+
+
+def test_an_exit_and_its_user_get_a_note_if_it_carries_only_ipv6() -> None:
+    view = MeshView("a" * 32, "home")
+    nothing = m.KeysWithoutBackup(frozenset())
+    assert notes([view], nothing) == []
+    view.routes = m.RoutesChanged(view.id, (Route(DEFAULT_ROUTE, node_key(secret("exit"))),))
+    (used,) = notes([view], nothing)
+    assert "IPv4 still leaves this host directly" in used.message
+    (_, offered) = notes([view], nothing, RoutePolicy(behind=frozenset({DEFAULT_ROUTE})))
+    assert offered.code == used.code == "exit-ipv6-only"
+
+
+def test_admin_keys_that_exist_only_here_are_one_note() -> None:
+    views = [MeshView(letter * 32, name) for letter, name in zip("abc", ("home", "shop", "lab"), strict=True)]
+    first, everything = frozenset({views[0].id}), frozenset(view.id for view in views)
+    (one,) = notes(views, m.KeysWithoutBackup(first, first))
+    assert one.message == (
+        "the admin key of home exists only on this machine; if it is lost, nobody can invite or evict members"
+    )
+    (all_,) = notes(views, m.KeysWithoutBackup(everything))
+    assert all_.message.startswith("the admin keys of home, lab and shop exist only on this machine")
+
+
+def test_with_a_second_admin_only_the_root_key_gets_a_note() -> None:
+    view = MeshView("a" * 32, "home", admin_count=2)
+    mesh = frozenset({view.id})
+    assert notes([view], m.KeysWithoutBackup(mesh)) == []
+    (note,) = notes([view], m.KeysWithoutBackup(mesh, mesh))
+    assert note.message == "the root key of home exists only on this machine; if it is lost, nobody can add admins"
+
+
+def test_a_name_shared_with_a_living_member_gets_a_note() -> None:
+    mesh = MadeMesh("home")
+    one, two, three = (mesh.founder(label, serial=number) for number, label in enumerate(("a", "b", "c"), 1))
+    store = NodeStore(mesh.id)
+    for node, name in ((one, "debian"), (two, "debian"), (three, "web")):
+        store.take([*node.certificates, node.record(1, OwnRecord(name)).raw])
+    view = MeshView(mesh.id, "home", members=m.MembersChanged(mesh.id, store.members))
+    assert [len(duplicate_name_notes(view, node.key)) for node in (one, two, three)] == [1, 1, 0]
+    view.liveness = m.LivenessChanged(mesh.id, None, frozenset({two.key}))
+    assert duplicate_name_notes(view, one.key) == [], "a machine that was installed again may have its old name"
+
+
+def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:
+    mesh = MadeMesh("readable")
+    founder = mesh.founder("peer")
+    phone = mesh.joined("phone", mesh.invite("phone"), founder, given=grant(Role.CLIENT))
+    store = NodeStore(mesh.id)
+    for node in (founder, phone):
+        store.take([*node.certificates, node.record(1, OwnRecord(node.label)).raw])
+    view = MeshView(mesh.id, "home")
+
+    def messages(members: Members) -> str:
+        view.members = m.MembersChanged(mesh.id, members)
+        found = notes([view], m.KeysWithoutBackup(frozenset()))
+        return " ".join(note.message for note in found if note.code == "relays-can-read")
+
+    assert messages(store.members) == ""
+    peer = store.members[founder.key]
+    unable = store.members.change({peer.key: replace(peer, record=replace(peer.record, relays=False))})
+    assert messages(unable) == "relays in home can read the packets of clients, because of peer"

@@ -1,0 +1,151 @@
+"""A backup is restored in a simulated mesh that has moved on: the node has other devices, or another certificate."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from scenarios.simulated.simulation import Host, World
+from smeg.documents.keys import wireguard_text
+from smeg.util.replacing import replace
+from tests.mesh.worlds import DAY, codes, days_pass, formed_mesh
+
+pytestmark = pytest.mark.slow
+
+
+def restore(world: World, host: Host, backup: Any, is_marked: bool = True) -> None:
+    """A snapshot of the disk is not marked as restored."""
+    host.kill()
+    host.disk = backup
+    for stored in backup.load().meshes if is_marked else ():
+        backup.save_mesh(replace(stored, restored=host.runtime.wall(), stale=True))
+    host.start()
+    world.run(30.0)
+
+
+def restart(world: World, host: Host) -> None:
+    host.kill()
+    host.start()
+    world.run(30.0)
+
+
+def add(world: World, host: Host, name: str, **options: Any) -> Any:
+    added = host.ask(
+        "add-device", mesh="demo", name=name, wireguard=wireguard_text(host.runtime.entropy(32)), **options
+    )
+    world.run(3.0)
+    return added
+
+
+def saved_devices(host: Host) -> set[str]:
+    return {device.name for device in host.disk.load().meshes[0].statics}
+
+
+def listed_devices(host: Host) -> set[str]:
+    (view,) = host.dashboard.meshes.values()
+    return {device.name for _, device in view.facts.at(host.runtime.wall()).devices.values()}
+
+
+def row_of(host: Host, seen_by: Host) -> Any:
+    return next(row for row in seen_by.dashboard.members("demo")["members"] if row["name"] == host.name)
+
+
+def restored_alone() -> tuple[World, Host, Host]:
+    """The backup has a phone and a guest. The admin is off, and knows that a tablet has replaced the phone."""
+    world = formed_mesh(2, repair_interval=10.0)
+    admin, peer = world.hosts
+    add(world, peer, "phone")
+    add(world, peer, "guest", expires=DAY)
+    backup = peer.disk.copy()
+    peer.ask("delete-static", mesh="demo", name="phone")
+    add(world, peer, "tablet")
+    admin.kill()
+    restore(world, peer, backup)
+    return world, admin, peer
+
+
+@pytest.mark.parametrize(("days", "others"), [(0, {"guest"}), (2, set())])
+def test_a_newer_list_replaces_the_devices_of_a_backup_even_after_a_restart_or_an_expiry(
+    days: int, others: set[str]
+) -> None:
+    world, admin, peer = restored_alone()
+    days_pass(world, days)
+    for _ in range(2):
+        restart(world, peer)
+        assert saved_devices(peer) == listed_devices(peer) == {"phone", *others}
+    admin.start()
+    world.run(120.0)
+    assert saved_devices(peer) == listed_devices(peer) == listed_devices(admin) == {"tablet", *others}
+    admin.kill()
+    restart(world, peer)
+    assert "warning" not in add(world, peer, "laptop")
+
+
+@pytest.mark.parametrize("command", ["disable-device", "delete-static"])
+def test_a_command_makes_the_devices_of_a_backup_final_and_warns_of_that(command: str) -> None:
+    world, admin, peer = restored_alone()
+    restart(world, peer)
+    assert "warning" not in peer.ask("enable-device", mesh="demo", name="guest"), "this changes nothing"
+    assert "no member has answered" in peer.ask(command, mesh="demo", name="guest")["warning"]
+    assert "warning" not in add(world, peer, "laptop")
+    restart(world, peer)
+    admin.start()
+    world.run(120.0)
+    assert saved_devices(peer) - {"guest"} == listed_devices(admin) - {"guest"} == {"phone", "laptop"}
+
+
+def test_a_restored_peer_without_other_members_warns_of_nothing() -> None:
+    world = formed_mesh(1)
+    (peer,) = world.hosts
+    restore(world, peer, peer.disk.copy())
+    assert "warning" not in add(world, peer, "phone")
+
+
+@pytest.mark.parametrize(("number", "is_marked"), [(0, True), (1, True), (1, False)])
+def test_a_backup_from_before_a_rotation_is_reported_until_another_rotation_heals_it(
+    number: int, is_marked: bool
+) -> None:
+    """The first host is the only admin."""
+    world = formed_mesh(2, repair_interval=10.0)
+    host, other = world.hosts[number], world.hosts[1 - number]
+    backup = host.disk.copy()
+    lost = host.ask("rotate-key", mesh="demo")["address"]
+    world.run(30.0)
+    assert "wireguard-key-lost" not in codes(host)
+    restore(world, host, backup, is_marked)
+    for _ in range(2):
+        assert "wireguard-key-lost" in codes(host)
+        assert row_of(host, other)["address"] == lost, "the replaced key does not return"
+        restart(world, host)
+    healed = host.ask("rotate-key", mesh="demo")["address"]
+    world.run(60.0)
+    assert row_of(host, other)["address"] == healed
+    assert "former_address" not in row_of(host, other)
+    assert codes(host) <= {"admin-key-only-here"}
+
+
+def test_a_backup_from_during_a_rotation_has_the_new_key() -> None:
+    world = formed_mesh(2, repair_interval=10.0)
+    admin, host = world.hosts
+    admin.kill()
+    new = host.ask("rotate-key", mesh="demo")["address"]
+    backup = host.disk.copy()
+    admin.start()
+    world.run(60.0)
+    restore(world, host, backup)
+    assert row_of(host, admin)["address"] == new
+    assert not codes(host)
+
+
+def test_a_certificate_that_is_newer_than_the_backup_stays() -> None:
+    world = formed_mesh(2, repair_interval=10.0)
+    admin, host = world.hosts
+    backup = host.disk.copy()
+    admin.ask("grant", mesh="demo", node=host.name, exit=True)
+    world.run(30.0)
+    granted = host.disk.load().meshes[0].admission
+    assert granted != backup.load().meshes[0].admission
+    restore(world, host, backup)
+    assert host.disk.load().meshes[0].admission == granted
+    assert not codes(host)

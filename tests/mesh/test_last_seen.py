@@ -1,0 +1,56 @@
+"""A node says when an offline member was last seen only if the node saw the member go."""
+
+from __future__ import annotations
+
+import pytest
+
+from scenarios.simulated.simulation import Host
+from tests.mesh.worlds import formed_mesh
+
+pytestmark = pytest.mark.slow
+
+
+def presence(host: Host, other: Host) -> tuple[str, int | None]:
+    (row,) = (row for row in host.dashboard.members("demo")["members"] if row["name"] == other.name)
+    return row["presence"], row["last_seen"]
+
+
+def test_the_time_outlasts_a_restart_and_ends_when_the_member_is_back() -> None:
+    world = formed_mesh(3)
+    observer, _, laptop = world.hosts
+    world.run(20)
+    assert presence(observer, laptop) == ("online", None)
+    laptop.crash()
+    crashed_at = observer.runtime.wall()
+    world.run(120)
+    seen = presence(observer, laptop)
+    assert seen == ("offline", pytest.approx(crashed_at, abs=45))
+    observer.crash()
+    observer.start()
+    world.run(60)
+    assert presence(observer, laptop) == seen
+    laptop.start()
+    world.run(20)
+    assert presence(observer, laptop) == ("online", None)
+
+
+@pytest.mark.parametrize("away", ["off", "asleep"])
+def test_a_member_that_went_while_this_node_was_away_has_no_time(away) -> None:
+    world = formed_mesh(2)
+    observer, laptop = world.hosts
+    world.run(20)
+    if away == "off":
+        observer.crash()
+    else:
+        observer.stall(360)
+    world.run(60)
+    laptop.crash()
+    world.run(300)
+    if away == "off":
+        observer.start()
+    world.run(90)
+    assert presence(observer, laptop) == ("offline", None)
+    observer.crash()
+    observer.start()
+    world.run(60)
+    assert presence(observer, laptop) == ("offline", None)

@@ -1,0 +1,261 @@
+"""A provider offers a service address in the service's mesh, while its check passes and its host translates it."""
+
+from ipaddress import IPv4Network
+
+import pytest
+
+from actors.mesh.annexes import non_route_bodies
+from actors.routing_table.core import RoutingTable
+from actors.routing_table.provided_services import IN_USERSPACE, NO_ROOM, NOT_EXPORTED
+from smeg import messages as m
+from smeg.documents.annexes import seal_annex
+from smeg.documents.records import MAX_COUNTER
+from smeg.model.addressing import ipv4
+from smeg.model.membership import published_ports
+from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
+from smeg.model.routes.shares import MAX_SHARES, Share
+from smeg.model.settings.service_addresses import PortRange, ServiceAddress
+from smeg.util.replacing import replace
+from tests.helpers.builders import WALL, grant, secret
+from tests.helpers.mesh_facts import facts_changed
+from tests.routing_table.routed_meshes import Meshes, annex
+
+MAY = grant(prefixes=("::ffff:0.0.0.0/96",))
+POLICY = RoutePolicy(awaits_host=True, dns_zone="internal")
+REFUSED = "its check of port 8080 failed: Connection refused"
+
+
+class Recording:
+    """A routing table that keeps everything that it has sent."""
+
+    def __init__(self, key, policy):
+        self._table = RoutingTable(key, policy, lambda: WALL)
+        self.handle = self._table.handle
+        self.problems_by_mesh = self._table.problems_by_mesh
+        self.sent = []
+
+    def settle(self, now):
+        out = list(self._table.settle(now))
+        self.sent += out
+        return out
+
+    def all(self, kind, mesh):
+        return [each for each in self.sent if isinstance(each, kind) and each.mesh == mesh]
+
+
+class World(Meshes):
+    """`web` and `spare` provide `wiki` in mesh a, and `web` is also in b."""
+
+    def __init__(self, policy=POLICY, given=MAY, **service):
+        super().__init__("a", "b")
+        self.mesh = self["a"].id
+        self.web = self.add("web", "ab", policy, given)
+        self.spare = self.add("spare", "a", POLICY, MAY)
+        self.user = self.add("user", "a")
+        self.restart(self.web, policy)
+        self.restart(self.spare)
+        address = ipv4.derived_network(self.mesh)[191 * 256 + 7]
+        wiki = ServiceAddress("wiki", address, (self.web.key, self.spare.key), (PortRange("tcp", 8080, 8080),))
+        self.wiki = replace(wiki, **service)
+        self.prefix = ipv4.mapped(self.wiki.network)
+        self.services = [self.wiki]
+        self.wait()
+
+    def _deliver(self, daemon, message):
+        if isinstance(message, m.FactsChanged) and message.mesh == self.mesh:
+            vars(message.facts.settings)["service_addresses"] = {each.name: each for each in self.services}
+        super()._deliver(daemon, message)
+
+    def restart(self, daemon, policy=POLICY):
+        daemon.table = Recording(daemon.key, policy)
+        daemon.admitted.clear()
+
+    def checks(self, daemon):
+        sent = daemon.table.all(m.ServiceChecksWanted, self.mesh)
+        return sent[-1].checks if sent else ()
+
+    def report_checks(self, daemon, fault=""):
+        daemon.table.handle(m.ServicesChecked(self.mesh, dict.fromkeys(self.checks(daemon), fault)), self.now)
+        self.wait()
+
+    def translated(self, daemon):
+        return daemon.routes[self.mesh].service_addresses
+
+    def report_host(self, daemon, error=""):
+        checked = frozenset(ipv4.mapped(each.network) for each in self.translated(daemon))
+        failed = checked if error else frozenset()
+        daemon.table.handle(m.AdvertisementsChecked(self.mesh, checked, failed, error), self.now)
+        self.wait()
+
+    def serve(self, daemon):
+        self.report_checks(daemon)
+        self.report_host(daemon)
+
+    def provider_for(self, daemon):
+        labels = {each.key: each.label for each in self.daemons.values()}
+        routes = daemon.routes[self.mesh].ipv4
+        return next((labels[route.via] for route in routes if route.prefix == self.prefix), None)
+
+    def withheld(self, daemon):
+        return daemon.advertisements[self.mesh].withheld
+
+
+def test_a_new_offer_waits_for_the_check_and_then_for_the_host():
+    world = World(check_path="/healthz")
+    own_address = world.web.routes[world.mesh].address.ip
+    check = m.ServiceCheck(world.wiki.address, own_address, 8080, "/healthz", "wiki.a.internal")
+    assert world.checks(world.web) == (check,)
+    assert world.translated(world.web) == ()
+    assert world.withheld(world.web) == {}
+
+    world.report_checks(world.web)
+    assert world.translated(world.web) == (world.wiki,)
+    assert world.provider_for(world.user) is None
+
+    world.report_host(world.web)
+    assert world.provider_for(world.user) == "web"
+    assert world.web.advertisements[world.mesh].shares == (Share(world.wiki.network, "wiki", world.wiki.network),)
+    assert world.web.routes[world.mesh].shares == (), "the host would forward for a subnet"
+    assert world.web.all_problems == []
+
+
+def test_a_service_is_unknown_in_the_other_mesh_of_its_provider():
+    world = World()
+    world.serve(world.web)
+    other = world["b"].id
+    assert world.web.table.all(m.ServiceChecksWanted, other) == []
+    assert world.web.routes[other].service_addresses == ()
+    assert non_route_bodies(world.web.advertisements[other]) == {}
+
+
+def test_a_provider_uses_itself_until_its_check_fails_and_then_says_why():
+    world = World()
+    world.serve(world.web)
+    world.serve(world.spare)
+    assert world.provider_for(world.web) is None
+
+    world.report_checks(world.web, REFUSED)
+    assert world.withheld(world.web) == {world.prefix: REFUSED}
+    assert world.translated(world.web) == ()
+    assert world.provider_for(world.web) == world.provider_for(world.user) == "spare"
+
+    world.serve(world.web)
+    assert world.withheld(world.web) == {}
+    assert world.provider_for(world.web) is None
+    assert world.provider_for(world.user) == "spare"
+
+
+def test_users_keep_their_ipv4_addresses_while_no_provider_is_healthy():
+    world = World()
+    for provider in (world.web, world.spare):
+        world.report_checks(provider, REFUSED)
+    assert world.provider_for(world.user) is None
+    assert world.user.routes[world.mesh].address is not None
+
+
+def test_a_host_that_cannot_translate_the_address_does_not_offer_it():
+    world = World()
+    world.report_checks(world.web)
+    world.report_host(world.web, "nft failed")
+    assert world.provider_for(world.user) is None
+    assert world.withheld(world.web) == {world.prefix: 'it reports "nft failed"'}
+
+
+@pytest.mark.parametrize("facts_come_first", [False, True])
+def test_an_offer_stands_after_a_restart_until_the_check_fails(facts_come_first):
+    world = World()
+    world.serve(world.web)
+    world.restart(world.web)
+    if facts_come_first:
+        world._deliver(world.web, facts_changed(world.mesh, world.members(world.mesh), world.annexes[world.mesh]))
+        world.web.table.settle(world.now)
+    world.wait()
+    world.wait()
+    assert {len(each.shares) for each in world.web.table.all(m.AdvertisementsChanged, world.mesh)} == {1}
+    assert {each.service_addresses for each in world.web.table.all(m.RoutesChanged, world.mesh)} == {(world.wiki,)}
+
+    world.report_checks(world.web, REFUSED)
+    assert world.provider_for(world.user) is None
+
+
+def test_a_restart_does_not_revive_a_withheld_offer():
+    world = World()
+    world.report_checks(world.web, REFUSED)
+    world.restart(world.web)
+    world.wait()
+    world.report_host(world.web)
+    assert world.provider_for(world.user) is None
+
+
+def test_other_ports_keep_an_offer_but_not_an_old_fault():
+    world = World()
+    world.serve(world.web)
+    world.report_checks(world.spare, REFUSED)
+    world.services = [replace(world.wiki, ports=(PortRange("tcp", 80, 80),))]
+    world.wait()
+    assert [check.port for check in world.checks(world.web)] == [80]
+    assert world.translated(world.web) == tuple(world.services)
+    assert world.provider_for(world.user) == "web"
+    assert world.withheld(world.spare) == {}
+
+
+def test_a_removed_service_leaves_nothing():
+    world = World()
+    world.serve(world.web)
+    world.report_checks(world.spare, REFUSED)
+    world.services = []
+    world.wait()
+    for provider in (world.web, world.spare):
+        assert world.checks(provider) == world.translated(provider) == ()
+        assert non_route_bodies(provider.advertisements[world.mesh]) == {}
+
+
+def test_a_service_with_only_udp_ports_has_no_check():
+    world = World(ports=(PortRange("udp", 53, 53),))
+    world.report_host(world.web)
+    assert world.checks(world.web) == ()
+    assert world.provider_for(world.user) == "web"
+
+
+def test_a_provider_whose_grant_has_not_arrived_translates_nothing_and_has_no_problem():
+    world = World(given=grant())
+    world.serve(world.web)
+    assert world.translated(world.web) == ()
+    assert world.web.problems[world.mesh] == []
+
+
+def test_the_export_filter_withholds_a_service():
+    deny = PrefixFilter((PrefixRule(IPv4Network("0.0.0.0/0"), passes=False),))
+    world = World(replace(POLICY, general=MeshPolicy(exports=deny)))
+    assert world.withheld(world.web) == {world.prefix: NOT_EXPORTED}
+
+
+def test_a_provider_that_has_changed_to_userspace_networking_withholds_the_service():
+    world = World(ports=(PortRange("udp", 53, 53),))
+    label = published_ports.LABEL
+    world.annexes[world.mesh][world.web.key][label] = annex(world.mesh, world.web.key, label, published_ports.body([]))
+    world.wait()
+    reasons = [each.withheld for each in world.web.table.all(m.AdvertisementsChanged, world.mesh)]
+    assert {world.prefix: IN_USERSPACE} in reasons
+
+
+def test_too_many_services_displace_nothing_and_their_faults_fit_into_an_annex():
+    world = World(replace(POLICY, shares=(Share(IPv4Network("192.168.1.0/24"), "office"),)))
+    world.serve(world.web)
+    more = [
+        replace(world.wiki, name=f"app{each}", address=world.wiki.address + each, ports=(PortRange("tcp", 80, 80),))
+        for each in range(1, 100)
+    ]
+    world.services = [*more, world.wiki]
+    world.wait()
+    world.serve(world.web)
+    assert len(world.translated(world.web)) == MAX_SHARES - 1
+    assert world.provider_for(world.user) == "web"
+    assert set(world.withheld(world.web).values()) == {NO_ROOM}
+
+    checks = world.checks(world.web)
+    faults = {check: f"{check.address} {'x' * 70}" for check in checks}
+    world.web.table.handle(m.ServicesChecked(world.mesh, faults), world.now)
+    world.wait()
+    body = non_route_bodies(world.web.advertisements[world.mesh])["withheld"]
+    assert seal_annex(world.mesh, world.web.key, "withheld", MAX_COUNTER, body, secret("person/web"))

@@ -1,0 +1,119 @@
+"""The results of a service's probes become a verdict soon, and with hysteresis."""
+
+from ipaddress import IPv4Address
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from actors.prober.service_monitor import ADDRESS_GRACE, NO_ADDRESS, RECOVERING, ServiceHealth, ServiceMonitor
+from smeg import messages as m
+from smeg.model.routes.probing import RECOVERED_AFTER
+from smeg.util.schedule import act_until_settled
+
+WIKI = m.ServiceCheck(IPv4Address("10.9.191.7"), IPv4Address("10.9.0.2"), 8080)
+DNS = m.ServiceCheck(IPv4Address("10.9.191.8"), IPv4Address("10.9.0.2"), 53)
+SILENT = "no answer"
+
+
+def verdicts(*faults):
+    health = ServiceHealth()
+    found = []
+    for second, fault in enumerate(faults):
+        health.record(fault, float(second))
+        found.append(health.verdict)
+    return found
+
+
+def test_the_first_verdict_takes_one_success_or_two_failures():
+    assert verdicts("") == [""]
+    assert verdicts("refused", "") == [None, ""]
+    assert verdicts("refused", "refused", "") == [None, "refused", ""]
+
+
+def test_a_failed_check_returns_after_ten_seconds_of_success():
+    successes = [""] * (int(RECOVERED_AFTER) + 1)
+    assert verdicts("", "503", "503", *successes) == ["", "", "503", "503", *[RECOVERING] * 9, ""]
+
+
+def test_a_reason_changes_only_when_the_new_one_is_seen_twice():
+    assert verdicts("502", "503", "502", "503", "502", "502")[1:] == ["503", "503", "503", "503", "502"]
+
+
+@given(st.lists(st.sampled_from(["", "refused", "503"]), max_size=40))
+def test_a_check_fails_after_two_failures_in_a_row_and_never_without(faults):
+    found = verdicts(*faults)
+    for at in range(1, len(faults)):
+        if faults[at - 1] and faults[at]:
+            assert found[at]
+        elif not found[at - 1]:
+            assert not found[at]
+
+
+class Probe:
+    def __init__(self, fault):
+        self.fault = fault
+        self.is_closed = False
+
+    def poll(self):
+        return self.fault != SILENT
+
+    def close(self):
+        self.is_closed = True
+
+
+class Bench:
+    def __init__(self, faults):
+        self.faults = faults
+        self.probes = []
+        self.now = 0.0
+        self.monitor = ServiceMonitor(self._start)
+        self.monitor.handle(m.ServiceChecksWanted("home", tuple(faults)), self.now)
+
+    def _start(self, check):
+        self.probes.append(Probe(self.faults[check]))
+        return self.probes[-1]
+
+    def run(self, seconds):
+        """Wakes the monitor only when it asks for that. Returns its last verdicts."""
+        end = self.now + seconds
+        for _ in range(1000):
+            reports, deadline = act_until_settled(self.monitor.act, self.now)
+            if deadline is None or deadline > end:
+                self.now = end
+                return reports[-1].faults if reports else None
+            self.now = deadline
+        raise AssertionError("it spins")
+
+
+def test_a_silent_program_times_out_and_delays_no_other_check():
+    bench = Bench({WIKI: SILENT, DNS: ""})
+    assert bench.run(1.9) == {DNS: ""}
+    assert bench.run(0.2) == {WIKI: SILENT, DNS: ""}
+    assert len(bench.probes) == 6
+    assert sum(not probe.is_closed for probe in bench.probes) == 1
+
+
+def test_a_new_check_waits_for_the_mesh_address_of_the_host():
+    bench = Bench({WIKI: NO_ADDRESS})
+    assert bench.run(ADDRESS_GRACE) == {}
+    assert bench.run(2.0) == {WIKI: NO_ADDRESS}
+
+
+def test_a_check_keeps_its_state_when_others_come_and_go():
+    bench = Bench({WIKI: "", DNS: SILENT})
+    bench.run(0.5)
+    bench.faults[WIKI] = "refused"
+    bench.run(2.0)
+    bench.faults[WIKI] = ""
+    bench.monitor.handle(m.ServiceChecksWanted("home", (WIKI,)), bench.now)
+    assert bench.run(3.0) == {WIKI: RECOVERING}
+    assert all(probe.is_closed for probe in bench.probes)
+
+
+def test_the_checks_end_with_their_mesh():
+    bench = Bench({WIKI: SILENT})
+    bench.run(0.5)
+    for mesh in ("home", "another"):
+        bench.monitor.handle(m.MeshStopped(mesh, None), bench.now)
+    assert bench.run(5.0) is None
+    assert [probe.is_closed for probe in bench.probes] == [True]
