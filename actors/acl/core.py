@@ -4,7 +4,8 @@
 2. `rules_of` unpacks the setting: the YAML text, and the id that each name had when it was signed.
 3. `KnownEntities` lists the members, devices and subnets, and `targets` computes which of their addresses may reach
    which local ports. This is repeated when the members or their annexes change.
-4. `rules_filter` renders chains and sets. The actor in `actors/host/actor.py` loads them, and replies with `FilterLoaded`.
+4. `rules_filter` renders chains and sets. The actor in `actors/host/actor.py` loads them, and replies with
+   `FilterLoaded`.
 5. `RulesEnforced` reports the version or the error to the other members, for `smeg-cli rules status`.
 
 A new interface gets a deny-all table until its rules are known, and its tunnels wait for a table (`TunnelsAllowed`).

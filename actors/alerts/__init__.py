@@ -3,8 +3,8 @@
 When a machine loses power:
 
 1. The failure detector prunes the member, and `selection.py` says that it is watched.
-2. `sender.py` has the Notify actor (`actors/alerts/actor.py`) connect to the webhook. Only if that succeeds does `outages.py`
-   start the member's timer, so this node's own outage raises no alarm.
+2. `sender.py` has the Notify actor (`actors/alerts/actor.py`) connect to the webhook. Only if that succeeds does
+   `outages.py` start the member's timer, so this node's own outage raises no alarm.
 3. At the timer's end, `sender.py` has the actor post the alert, and retries until the webhook accepts it.
 4. The actor saves the member as reported, so that a restart does not repeat the alert.
 

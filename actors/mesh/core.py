@@ -1,7 +1,8 @@
 """Drives this node's life cycle in one mesh: joins or resumes the mesh, then runs the background tasks and commands.
 
-`Mesh` is a sans-I/O state machine (`smeg.util.core`) over the states in `lifecycle.py`. It emits `MeshStarted` when the node
-is a member and its signed record is on disk, and `MeshStopped` when the node has left, was removed or failed to join.
+`Mesh` is a sans-I/O state machine (`smeg.util.core`) over the states in `lifecycle.py`. It emits `MeshStarted` when the
+node is a member and its signed record is on disk, and `MeshStopped` when the node has left, was removed or failed to
+join.
 
 Each background task is a `Behaviour`; the one called `membership` notices when this node has left or was removed.
 The `Committer` writes changes to disk before they are gossiped. The `Publisher` signs this node's record and annexes.

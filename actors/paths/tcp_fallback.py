@@ -4,8 +4,8 @@ That is slow, so it is the last resort: no member answers this node by UDP, no r
 time, or the path MTU is too small for a tunnel. A tunnel is *silent* while it does not answer.
 
 1. This node, the initiator, sends `TCP` to some peers. The first that agrees gets the tunnel, and relays to the others.
-2. `PathsChanged.by_tcp` makes the Gossip actor open a local UDP port (`actors/gossip/edges/wireguard_over_tcp.py`), which
-   becomes that peer's endpoint. The responder only has to agree, because its WireGuard roams to the new source.
+2. `PathsChanged.by_tcp` makes the Gossip actor open a local UDP port (`actors/gossip/edges/wireguard_over_tcp.py`),
+   which becomes that peer's endpoint. The responder only has to agree, because its WireGuard roams to the new source.
 3. The initiator goes on testing UDP (`actors/wireguard_device/probing/udp_tests.py`), and leaves TCP on `udp_restored`.
 """
 

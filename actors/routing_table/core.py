@@ -9,8 +9,9 @@
 3. `_update_offers` withholds this node's offers that do not work: its exit node service, or its subnets (`shares`).
    A *chained* exit node itself uses an exit node. Its `chain` lists the upstream ones, for loop detection.
 4. `RoutesChanged` gives the routes to the WireGuard device actor, which installs them in WireGuard and the kernel.
-5. `AdvertisementsChanged` gives this node's own advertisements to `actors.mesh`, which signs and publishes them. It also
-   has *proofs*, the certificates of the bridges on these routes, and the host `number` of this node's IPv4 address.
+5. `AdvertisementsChanged` gives this node's own advertisements to `actors.mesh`, which signs and publishes them. It
+   also has *proofs*, the certificates of the bridges on these routes, and the host `number` of this node's IPv4
+   address.
 
 An offer that is *impaired* stays advertised, as a last resort: an exit node that works only in part, or a subnet whose
 LAN does not answer. The published note that an offer is impaired is its *mark*.

@@ -1,8 +1,8 @@
 """Finds the prefixes that members offer, whether or not they can route them now.
 
 A prefix stays offered while its router or bridge is offline or withholds it, and the host keeps routing it into the
-mesh (`actors/host/offline_subnets.py`). An offer ends with `unshare`, or with the membership or permission of its author.
-IPv4 subnets are IPv4-mapped here.
+mesh (`actors/host/offline_subnets.py`). An offer ends with `unshare`, or with the membership or permission of its
+author. IPv4 subnets are IPv4-mapped here.
 """
 
 from __future__ import annotations

@@ -2,7 +2,8 @@
 
 A device has one config file for each of its two peers, and begins a handshake when its user activates one. When the
 other peer begins to serve a device, this node is on standby and ends its own session with the device. So any later
-session means that the device has switched to this node. The handshake wakes the actor (`actors/wireguard_device/shared_port.py`).
+session means that the device has switched to this node. The handshake wakes the actor
+(`actors/wireguard_device/shared_port.py`).
 
 The device may have switched just before, and would not notice the end of its session for a while. So this node starts a
 handshake itself, which the device answers only if the config for this node is still active.

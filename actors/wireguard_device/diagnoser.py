@@ -1,4 +1,4 @@
-"""Runs the test handshakes that find out why a tunnel does not answer (`actors/wireguard_device/diagnosis`), on one interface.
+"""Runs the test handshakes that find out why a tunnel does not answer (`diagnosis/`), on one interface.
 
 Such a tunnel is *silent*. A member is *troubled* if its direct path fails, and *stuck* if no other path works either.
 This node is the initiator of its own tests, and the responder in those of other members. All steps run during polls,

@@ -1,9 +1,9 @@
 """Computes which nodes lose their membership indirectly, through an eviction, a revoked invitation or a removed admin.
 
 A node is *orphaned* if its admission is void (`_is_admission_void`), or if the peer that countersigned its certificate
-is orphaned. An admin lists in each eviction the nodes that stay (`actors/mesh/admin/evicting.py`), so orphans are mostly
-nodes that the admin did not know. An invitation, or *token*, is *retired* once its admin has signed that it expired
-and has no users. A revocation is `closed` if it also ends the membership of the invitation's unlisted users.
+is orphaned. An admin lists in each eviction the nodes that stay (`actors/mesh/admin/evicting.py`), so orphans are
+mostly nodes that the admin did not know. An invitation, or *token*, is *retired* once its admin has signed that it
+expired and has no users. A revocation is `closed` if it also ends the membership of the invitation's unlisted users.
 
 An admin document is stored under the key `document.node`, often just a hash. The node that it evicts is its `subject`.
 A node's *record* is its signed description of itself, and `serial` numbers order its certificates and evictions.

@@ -62,7 +62,8 @@ NO_PEER = ProblemKind(
     portal="if this network has a captive portal, the exit node {exit} blocks it: run `smeg-cli exit off --for 5m`, "
     "and log in. Otherwise {then}",
 )
-"""`actors/control/reports/paths/isolation.py` picks the remedy, mostly by dial result. `{then}` is a second remedy to append."""
+"""`actors/control/reports/paths/isolation.py` picks the remedy, mostly by dial result. `{then}` is a second remedy to
+append."""
 ONLY_CLIENTS = ProblemKind(
     "only-clients",
     Severity.PROBLEM,

@@ -56,8 +56,8 @@ def act_until_settled(act: Callable[[Schedule], Iterable[Message]], now: float) 
 
 
 class Scheduled:
-    """The base class of actors and their state machines. It implements `settle` and `next_deadline` of `smeg.util.core.Core`
-    in terms of the subclass's `act`."""
+    """The base class of actors and their state machines. It implements `settle` and `next_deadline` of
+    `smeg.util.core.Core` in terms of the subclass's `act`."""
 
     _deadline: float | None = None
 

@@ -7,8 +7,8 @@
 | `DIAL_BACK_RESULT` | the tester (`DialBackResponder`) | the round's number; the result; whether a ping got a reply |
 
 To prevent reflection attacks, tests are rate-limited, and a node is dialled only at ports that it publishes and at the
-source address of its own connection or, with IPv6, on the same link (`actors/gossip/edges/proven_endpoints.py`). A member
-whose certificate does not allow the peer role is only pinged.
+source address of its own connection or, with IPv6, on the same link (`actors/gossip/edges/proven_endpoints.py`). A
+member whose certificate does not allow the peer role is only pinged.
 
 The tester's own network may block UDP. So a failure of UDP alone is *inconclusive*, unless the tester has a working UDP
 tunnel of the same scope (private network or internet).

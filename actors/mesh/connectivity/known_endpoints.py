@@ -1,7 +1,8 @@
 """Remembers, across restarts, the endpoints that this node had when it last reached another member.
 
 They are saved, as `known_at`, only while the gossip endpoints in the node's published record lack one of them.
-`actors/control/reports/paths/isolation.py` uses them to diagnose a node that hears from nobody because its address has changed.
+`actors/control/reports/paths/isolation.py` uses them to diagnose a node that hears from nobody because its address has
+changed.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Manages the IPv6 routes of mesh interfaces. `actors/host/ipv6_rules.py` plans the policy routing rules for the tables.
+"""Manages the IPv6 routes of mesh interfaces. `actors/host/ipv6_rules.py` plans the routing rules for the tables.
 
 | Table | Routes |
 |---|---|

@@ -1,7 +1,8 @@
 """Defines the inputs of a device's WireGuard config files: the user's options, the networks and the chosen endpoint.
 
 A file cannot be changed once it is on the device, so members compare these inputs with the mesh's current state to tell
-when it is outdated (`actors/control/reports/members/device_files.py`). The `spare_` fields are for the backup peer's file.
+when it is outdated (`actors/control/reports/members/device_files.py`). The `spare_` fields are for the backup peer's
+file.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Describes the result of comparing a client's relay with its standby (`actors/wireguard_device/probing/relay_comparison.py`)."""
+"""Describes the result of comparing a client's relay with its standby."""
 
 from __future__ import annotations
 

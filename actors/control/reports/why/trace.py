@@ -1,7 +1,7 @@
 """Computes the hops ("steps") of a packet from this node to a destination, each with its reason, for `smeg-cli why`.
 
-Within a mesh, the hops follow the path to a member (`actors/control/reports/paths/path_reports.py`). Beyond it they follow a
-route (`actors/control/reports/routes/route_reports.py`). No packet is sent: this is the intended path, which
+Within a mesh, the hops follow the path to a member (`actors/control/reports/paths/path_reports.py`). Beyond it they
+follow a route (`actors/control/reports/routes/route_reports.py`). No packet is sent: this is the intended path, which
 `actors/control/edges/trace_check.py` compares with the kernel's route lookup. In a `MeshView`, `plan` is the WireGuard
 configuration, and `table` has the members by key. The `forecast` is a dry run of route selection.
 """
