@@ -1,12 +1,17 @@
 """Decides when this node tells a webhook that a member is offline or back. Nothing of this is gossiped.
 
+- Owns: the timers of outages, the alerts that are still to be posted, and the connections to webhooks.
+- Receives: `LivenessChanged`, `FactsChanged`, `IsolationChanged`, `SleptOrMoved`, and the `notify` commands.
+- Sends: only the `Reply` to a command.
+- Read first: `mesh_alerts.py`.
+
 When a machine loses power:
 
 1. The failure detector prunes the member, and `selection.py` says that it is watched.
-2. `sender.py` has the Notify actor (`actors/alerts/actor.py`) connect to the webhook. Only if that succeeds does
+2. `sender.py` has `actor.py` connect to the webhook. Only if that succeeds does
    `outages.py` start the member's timer, so this node's own outage raises no alarm.
 3. At the timer's end, `sender.py` has the actor post the alert, and retries until the webhook accepts it.
 4. The actor saves the member as reported, so that a restart does not repeat the alert.
 
-A service address without a healthy provider takes the same way.
+A service address without a healthy provider takes the same way. `status` calls this actor `notify`.
 """

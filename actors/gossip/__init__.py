@@ -1,5 +1,11 @@
-"""Holds the Gossip actor (`actor.py`), which owns the sockets between nodes, and its helpers.
+"""Carries the other actors' messages between nodes, for all meshes.
 
-An outgoing message waits in `send_queue.py`. Then `outbox.py` finds or dials the TCP connection to its receiver, or
-`heartbeats.py` sends it by UDP. `link_monitor.py`, `own_addresses.py` and `peer_search.py` report on connectivity.
+- Owns: the gossip port, the connections to other nodes, and the heartbeats' UDP sockets.
+- Receives: `SendMember`, `Spread`, `SendNonMember` and `Dial`; `MembersChanged`, which says whose keys may connect.
+- Sends: `Received` to the actor of the message's channel; `HeartbeatsReceived`, `LinkFailed`, `RttsMeasured`,
+  `AddressesFound` and `SleptOrMoved`.
+- Read first: `actor.py`, then `edges/__init__.py`, which follows a message to another node.
+
+The other modules draw conclusions from the connections: this host's public address (`address_discovery.py`), RTTs
+(`member_rtts.py`), evidence of a failure (`monitored_links.py`), and a change of network (`suspend_and_roaming.py`).
 """

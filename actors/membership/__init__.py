@@ -1,12 +1,16 @@
 """Replicates the signed documents of a mesh by gossip, and derives the members from them.
 
+- Owns: the replica of one mesh's documents (`smeg/crdt/`), and so its members.
+- Receives: gossip and join requests (`Received`), this node's own documents in `Publish`, and `DigestDiffers`.
+- Sends: `MembersChanged`, `FactsChanged`, `DigestChanged`, `DocumentsLearned` to be saved, and gossip (`Spread`).
+- Read first: `core.py`.
+
 When an eviction arrives from a neighbour:
 
-1. `core.py` hands it to `document_store.py`, which verifies the signature and the signer's certificate chain
-   (`chain.py`). `replica.py`, the CRDT, merges it.
-2. `roster.py` marks the evicted node as removed, and `removals.py` finds the nodes whose admission depended on it.
-3. `rumours.py` forwards the eviction to the other neighbours, and `snapshots.py` notifies this node's other actors.
-4. A member that was offline misses the gossip, and fetches the eviction later by anti-entropy (`repair.py`).
+1. `core.py` hands it to `smeg/crdt/document_store.py`, which verifies and merges it, and recomputes the members.
+2. `rumours.py` forwards the eviction to the other neighbours, and `snapshots.py` notifies this node's other actors.
+3. A member that was offline misses the gossip, and fetches the eviction later by anti-entropy (`repair_rounds.py`).
 
+`admission.py` answers a node that joins, and `state_transfer.py` sends it all documents.
 `docs/internals/protocol.md` specifies the protocol.
 """

@@ -1,4 +1,9 @@
-"""Creates and signs this node's own documents in a mesh, as a member and as an admin.
+"""Acts for this node in one mesh: joins, invites, evicts and leaves, and signs the documents for that.
+
+- Owns: this node's record and annexes in the mesh, its role and relay, its devices, and its admin key, if any.
+- Receives: the mesh's commands, `FactsChanged`, `LivenessChanged`, `Saved` and `Published`.
+- Sends: `SaveOwn` and then `Publish` for each change, `Reply`, `MeshStarted`, `MeshStopped` and `DevicesServed`.
+- Read first: `changes.py`, whose route every change takes, then `core.py`.
 
 An admin runs `smeg-cli evict laptop`:
 
@@ -7,7 +12,7 @@ An admin runs `smeg-cli evict laptop`:
 2. The handler returns a `Change`. `changes.py` writes it to disk, publishes it, and then replies to the user.
 3. The Membership actor treats the eviction like any other node's document, and gossips it to all members.
 
-Every change takes this route, so read `changes.py` first. Background tasks, such as certificate renewal, are subclasses
-of `Behaviour`, and `behaviours.py` lists them. The subpackages hold the work of an `admin/`, this node's role
-(`connectivity/`), its keys and certificate (`identity/`), its `devices/`, and the invitation `codes/`.
+Background tasks, such as certificate renewal, are subclasses of `Behaviour`, and `behaviours.py` lists them. The
+subpackages hold the work of an `admin/`, this node's role (`connectivity/`), its keys and certificate (`identity/`),
+and its `devices/`.
 """

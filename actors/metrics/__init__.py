@@ -1,1 +1,9 @@
-"""TODO: describe this folder."""
+"""Serves Prometheus metrics over HTTP, apart from the Control actor, so that a scrape cannot delay a command.
+
+- Owns: the listening socket and its connections.
+- Receives: `MetricsPage`, which the Control actor renders.
+- Sends: `MetricsAsked` when a client waits, and `MetricsServed`.
+- Read first: `actor.py`.
+
+`actors/control/reports/metrics/families.py` defines the metrics.
+"""

@@ -1,5 +1,11 @@
 """Computes routes through other members, across any number of meshes, with a BGP-like path-vector protocol.
 
+- Owns: the routes to other meshes, subnets and exit nodes, and what this node advertises in each mesh.
+- Receives: the members' advertisements in `FactsChanged`, `LivenessChanged`, `TunnelsPolled`, and the health of its own
+  offers, such as `AdvertisementsChecked` and `UplinkChanged`.
+- Sends: `RoutesChanged`, `AdvertisementsChanged` and `ServiceChecksWanted`.
+- Read first: `core.py`, then `path_vector.py`.
+
 Two bridges (nodes in several meshes) lead to another mesh, and one of them fails:
 
 1. `core.py` gets `LivenessChanged`, and `received_advertisements.py` drops the routes of the failed bridge.

@@ -1,4 +1,4 @@
-"""TODO: describe. From `actors.membership.introductions`."""
+"""Builds an `INTRODUCTION`, in which a node sends its digest, certificates and record to a member."""
 
 from __future__ import annotations
 

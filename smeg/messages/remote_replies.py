@@ -1,4 +1,4 @@
-"""TODO: describe. From `actors.mesh.devices.remote_protocol`."""
+"""Builds the gossip message that answers a device command of an admin on another machine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""TODO: describe. From `actors.control.reports.metrics.families`."""
+"""Describes the memory and CPU time that a process uses, for the metrics."""
 
 from __future__ import annotations
 

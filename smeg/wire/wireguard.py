@@ -1,4 +1,4 @@
-"""TODO: describe. From `actors.relay.table`."""
+"""Defines the types and sizes of WireGuard's packets, and computes `mac1`, which tells whom a handshake is for."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Builds the responses to read-only commands (`status`, `members`, `why`, …), the events, metrics and `doctor` checks.
+"""Builds the responses to read-only commands (`status`, `members`, `why`, …), the events and the metrics.
 
 Each subpackage serves one kind of question, and `queries.py` maps the commands to them. If a tunnel stops responding:
 

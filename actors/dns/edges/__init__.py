@@ -1,6 +1,6 @@
-"""Integrates with this host's name resolution: resolv.conf, systemd-resolved and `/etc/hosts`.
+"""Receives and forwards DNS queries, and integrates with systemd-resolved and `/etc/hosts`.
 
-`resolved.py` and `hosts_file.py` publish members' names, and `short_names.py` checks them for collisions.
-`nameservers.py` and `upstream.py` find the host's DNS servers, and `dns_forwarder.py` forwards queries to them.
-`direct_lookups.py` resolves names while the exit node is down.
+`dns_server.py` and `exit_dns.py` listen. `upstream.py` finds the host's DNS servers, and `dns_forwarder.py` forwards
+queries to them. `resolved.py` and `hosts_file.py` publish members' names, `name_check.py` checks that they resolve, and
+`short_names.py` checks them for collisions.
 """

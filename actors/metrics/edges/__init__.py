@@ -1,1 +1,1 @@
-"""TODO: describe this folder."""
+"""Holds the non-blocking HTTP server of the Metrics actor (`server.py`)."""

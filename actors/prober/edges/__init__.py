@@ -1,1 +1,1 @@
-"""TODO: describe this folder."""
+"""Makes one attempt of a service address's health check (`service_probe.py`)."""

@@ -1,6 +1,5 @@
-"""Implements the daemon's non-blocking servers, and the command line's clients of local services.
+"""Decides who may use the daemon's control socket.
 
-`control.py` is the control socket, with `callers.py` for peer credentials. `dns_server.py`, `exit_dns.py` and
-`metrics_server.py` build on `tcp_server.py`, and are polled by actors. `code_server.py` exchanges a short invitation
-code for a join token, in a separate process that drops root (`nobody.py`).
+`control_file.py` creates the socket's file, `control_group.py` grants groups access, and `callers.py` identifies a
+client by its peer credentials. The server is `actors/control/edges/server.py`, and the client `smeg/edges/control.py`.
 """

@@ -1,4 +1,4 @@
 """Requests port mappings from the NAT router in front of this host.
 
-`port_mapping.py` creates and renews them by PCP (`port_control.py`), NAT-PMP (`nat_pmp.py`) or UPnP (`upnp.py`).
+`mappings.py` creates and renews them by PCP (`port_control.py`), NAT-PMP (`nat_pmp.py`) or UPnP (`upnp.py`).
 """

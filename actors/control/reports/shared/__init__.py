@@ -1,1 +1,1 @@
-"""Holds what all responses share: the cached state of a mesh (`mesh_view.py`), name lookup, and text helpers."""
+"""Holds what all responses share: the cached state of a mesh (`mesh_view.py`), name lookup, and path history."""
