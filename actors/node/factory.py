@@ -18,7 +18,6 @@ from actors.paths.core import Paths
 from actors.relay.actor import RelayActor
 from actors.relay.core import Relay
 from actors.routing_table.actor import RoutingTableActor
-from actors.routing_table.core import RoutingTable
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
@@ -34,6 +33,7 @@ from smeg.model.membership.record_settings import MeshSettings, RoleSetting, lan
 from smeg.model.membership.startup import Keys, Origin
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import InterfaceSpec
+from smeg.routing_table.core import RoutingTable
 
 
 class ActorFactory:

@@ -1,11 +1,11 @@
-"""Runs the path-vector routing of all meshes (`actors.routing_table.core`) as an actor."""
+"""Runs the path-vector routing of all meshes (`smeg.routing_table.core`) as an actor."""
 
 from __future__ import annotations
 
-from actors.routing_table.core import RoutingTable
 from actors.runtime.address import ActorKind
 from actors.runtime.base import CoreActor
 from smeg.errors import Problem
+from smeg.routing_table.core import RoutingTable
 
 
 class RoutingTableActor(CoreActor):

@@ -12,8 +12,6 @@ from ipaddress import IPv6Address, IPv6Network
 from typing import cast
 
 from actors.mesh.annexes import non_route_bodies
-from actors.routing_table.core import STARTUP_GRACE, RoutingTable
-from actors.routing_table.routed_mesh import ROUTES_INTERVAL
 from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.documents.annexes import Annex
@@ -25,6 +23,8 @@ from smeg.model.membership.members import Members
 from smeg.model.routes.advertised_routes import Advertisement
 from smeg.model.routes.advertisement_labels import annex_bodies
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
+from smeg.routing_table.core import STARTUP_GRACE, RoutingTable
+from smeg.routing_table.routed_mesh import ROUTES_INTERVAL
 from smeg.util.replacing import replace
 from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore, grant, secret
 from tests.helpers.mesh_facts import facts_changed

@@ -11,7 +11,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from actors.control.reports.routes.exits import exit_list
-from actors.routing_table.core import RoutingTable
 from smeg import messages as m
 from smeg.config.configuration import parse
 from smeg.documents.addresses import node_id
@@ -21,6 +20,7 @@ from smeg.model.routes import exit_chains
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
+from smeg.routing_table.core import RoutingTable
 from smeg.util.replacing import replace
 from tests.control.route_views import views
 from tests.helpers.builders import WALL, grant, secret

@@ -5,8 +5,6 @@ from ipaddress import IPv4Network
 import pytest
 
 from actors.mesh.annexes import non_route_bodies
-from actors.routing_table.core import RoutingTable
-from actors.routing_table.provided_services import IN_USERSPACE, NO_ROOM, NOT_EXPORTED
 from smeg import messages as m
 from smeg.documents.annexes import seal_annex
 from smeg.documents.records import MAX_COUNTER
@@ -15,6 +13,8 @@ from smeg.model.membership import published_ports
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.model.routes.shares import MAX_SHARES, Share
 from smeg.model.settings.service_addresses import PortRange, ServiceAddress
+from smeg.routing_table.core import RoutingTable
+from smeg.routing_table.provided_services import IN_USERSPACE, NO_ROOM, NOT_EXPORTED
 from smeg.util.replacing import replace
 from tests.helpers.builders import WALL, grant, secret
 from tests.helpers.mesh_facts import facts_changed

@@ -1,4 +1,4 @@
-"""TODO: describe. From `actors.routing_table.path_vector`."""
+"""TODO: describe. From `smeg.routing_table.path_vector`."""
 
 from __future__ import annotations
 

@@ -11,10 +11,10 @@ from collections.abc import Collection, Mapping
 from msgspec import Struct
 
 from actors.control.reports.shared.mesh_view import MeshView
-from actors.routing_table.core import RoutingTable
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.model.routes.route_policy import RoutePolicy
+from smeg.routing_table.core import RoutingTable
 from smeg.util.core import Message
 from smeg.util.replacing import replace
 

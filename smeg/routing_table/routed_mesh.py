@@ -9,14 +9,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from ipaddress import IPv4Network, IPv6Network
 
-from actors.routing_table.faulty_exits import FaultyExits
-from actors.routing_table.mesh_ipv4 import MeshIpv4
-from actors.routing_table.offered_prefixes import LingeringOffers, OfferedPrefixes
-from actors.routing_table.own_offers import OwnOffers, UplinkHealth
-from actors.routing_table.path_vector import PathVector
-from actors.routing_table.provided_services import ProvidedServices
-from actors.routing_table.received_advertisements import ReceivedAdvertisements
-from actors.routing_table.unusable_next_hops import UnusableNextHops
 from smeg import messages as m
 from smeg.documents.addresses import host_prefix
 from smeg.documents.annexes import Annex
@@ -36,6 +28,14 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.model.routes.withheld_offers import Withheld, impaired_subnets
+from smeg.routing_table.faulty_exits import FaultyExits
+from smeg.routing_table.mesh_ipv4 import MeshIpv4
+from smeg.routing_table.offered_prefixes import LingeringOffers, OfferedPrefixes
+from smeg.routing_table.own_offers import OwnOffers, UplinkHealth
+from smeg.routing_table.path_vector import PathVector
+from smeg.routing_table.provided_services import ProvidedServices
+from smeg.routing_table.received_advertisements import ReceivedAdvertisements
+from smeg.routing_table.unusable_next_hops import UnusableNextHops
 from smeg.util.schedule import Schedule
 from smeg.wire.versions import is_unsupported
 

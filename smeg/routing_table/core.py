@@ -27,11 +27,6 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from ipaddress import IPv6Network
 
-from actors.routing_table.across_meshes import ambiguous_names, bridged_by_others, hop_proofs, own_chain, with_names
-from actors.routing_table.offered_prefixes import read_offers
-from actors.routing_table.own_offers import LOOP, NO_EXIT, UplinkHealth
-from actors.routing_table.path_vector import PathVector
-from actors.routing_table.routed_mesh import RoutedMesh
 from smeg import messages as m
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.annexes import Annex
@@ -53,6 +48,11 @@ from smeg.model.routes.problems import (
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import routable_shares
 from smeg.model.timeouts import RESTART_DELAY
+from smeg.routing_table.across_meshes import ambiguous_names, bridged_by_others, hop_proofs, own_chain, with_names
+from smeg.routing_table.offered_prefixes import read_offers
+from smeg.routing_table.own_offers import LOOP, NO_EXIT, UplinkHealth
+from smeg.routing_table.path_vector import PathVector
+from smeg.routing_table.routed_mesh import RoutedMesh
 from smeg.util.core import Message
 from smeg.util.schedule import Schedule, Scheduled
 

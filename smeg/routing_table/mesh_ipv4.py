@@ -20,8 +20,6 @@ from collections.abc import Collection, Container, Mapping
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 from typing import NamedTuple
 
-from actors.routing_table.claims import Conflict, OwnClaims
-from actors.routing_table.configured_address import ConfiguredAddress
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
@@ -36,6 +34,8 @@ from smeg.model.routes import shares as subnets
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter
 from smeg.model.routes.shares import Location, Range, Share
 from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.routing_table.claims import Conflict, OwnClaims
+from smeg.routing_table.configured_address import ConfiguredAddress
 from smeg.util.replacing import replace
 
 TAKEOVER_DELAY = 3.0

@@ -15,7 +15,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv6Network
 
-from actors.routing_table.member_advertisements import GrantInOwnMesh, MemberAdvertisements
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
@@ -31,6 +30,7 @@ from smeg.model.routes.exit_chains import ExitChain
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, matches_exit
 from smeg.model.timeouts import RESTART_DELAY
+from smeg.routing_table.member_advertisements import GrantInOwnMesh, MemberAdvertisements
 from smeg.util.replacing import replace
 
 RECOVERY_DELAY = RESTART_DELAY + 1.0
