@@ -94,7 +94,7 @@ def columns_for(host: Host) -> dict[str, Column]:
         "Member": Column({"gate.home.smeg": addresses}, "home.smeg"),
         "Short": Column({"gate": addresses, "wiki": addresses}, "gate.home.smeg|short-names-unserved"),
         "Reverse": Column({address: ["gate.home.smeg"] for address in addresses}, ".arpa"),
-        "Given": Column({"wiki.home.smeg": addresses, "example.org": addresses}, "example.org"),
+        "Record": Column({"wiki.home.smeg": addresses, "example.org": addresses}, "example.org"),
         "Wildcard": Column({"git.gate.home.smeg": addresses, "git.lab.example.org": addresses}, "lab.example.org"),
         "Forwarded": Column({"nas.office.lan": [str(ip_network(office)[20])]}, "office.lan"),
         "Public": Column({BELOW_ACCEPTED: [host.usual_server.answer]}, "example.org", host.usual_server.name),
@@ -143,7 +143,7 @@ def listed_states(host: Host) -> dict[str, str]:
     return {row["name"]: row["state"] for row in json.loads(host.member.run("smeg-cli --json name list"))["names"]}
 
 
-def has_all_given_names(host: Host) -> bool:
+def has_all_dns_records(host: Host) -> bool:
     states = listed_states(host)
     return states.keys() == EXAMPLES.keys() and set(states.values()) <= {"active", "needs-dns"}
 
@@ -181,7 +181,7 @@ def test_a_host_finds_what_the_manual_says_and_keeps_its_old_names(town: Town, r
         answers = {key: server.reverse_name if is_address(key) else server.answer for key in before}
         before = {key: Outcome({answer}, {server.name}) for key, answer in answers.items()}
     columns = columns_for(host)
-    wait_for("the given names are in force", lambda: has_all_given_names(host), 30)
+    wait_for("the DNS records are in force", lambda: has_all_dns_records(host), 30)
     # From here on, a single query at a wrong server fails the test, however often the row is filled.
     for server in host.servers:
         server.forget_queries()
