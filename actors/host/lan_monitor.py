@@ -28,6 +28,7 @@ from smeg.model.host_setup.nft_text import FAMILIES, MESHES, Chains, only_ipv
 from smeg.model.routes.probing import PROBE_INTERVAL, HealthCheck
 from smeg.model.routes.withheld_offers import Withheld
 from smeg.problems.routes import LAN_SILENT, SUBNET_HOSTS_SILENT
+from smeg.util.notation import abridged
 from smeg.util.schedule import Schedule
 
 ANSWER_TIMEOUT = 1.0
@@ -281,9 +282,8 @@ def _describe(silent: _Round) -> str:
     targets = silent.targets
     protocol = "ARP" if targets[0].address.version == 4 else "neighbour discovery"
     interfaces = ", ".join(dict.fromkeys(each.interface for each in targets))
-    addresses = ", ".join(str(each.address) for each in targets[:MAX_TARGETS])
-    more = f" and {len(targets) - MAX_TARGETS} more" if len(targets) > MAX_TARGETS else ""
-    return f"no answer to {protocol} on {interfaces} from {addresses}{more}"
+    addresses = abridged([str(each.address) for each in targets], MAX_TARGETS)
+    return f"no answer to {protocol} on {interfaces} from {addresses}"
 
 
 def _named_addresses(reason: str) -> Iterator[Address]:

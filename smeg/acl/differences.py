@@ -20,6 +20,7 @@ from smeg.acl.ownership import with_named_networks
 from smeg.acl.parser import ALL
 from smeg.acl.services import EVERYTHING, Services, format_services, union, without
 from smeg.acl.signed_rules import NO_RULES, SignedRules, with_parts_of_mapped_subnets
+from smeg.util.notation import series
 from smeg.util.replacing import replace
 
 MAX_STEPS = 500_000
@@ -210,8 +211,7 @@ def format_names(entities: Iterable[Entity], conjunction: str) -> str:
     surplus = len(names) - MAX_SHOWN
     if surplus > 1:
         names = [*names[:MAX_SHOWN], f"{surplus} others"]
-    *first, last = names
-    return f"{', '.join(first)} {conjunction} {last}" if first else last
+    return series(names, conjunction)
 
 
 def _without_host_prefix_length(name: str) -> str:

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from smeg.acl.entities import Entity, Kind
 from smeg.documents.records import Member
 from smeg.errors import Problem
-from smeg.model.settings.setting_kinds import abridged_list
 from smeg.model.settings.tags import GUEST
+from smeg.util.notation import first_few
 from smeg.wire.versions import is_unsupported
 
 NON_GUESTS = "non-guests"
@@ -30,7 +30,7 @@ def guest_indexes(entities: Sequence[Entity]) -> Iterator[int]:
 
 def unsupported_lockout(running: Iterable[Member]) -> Problem | None:
     """Why rules with `non-guests` must not be signed while these members run. None if all of them know the name."""
-    names = abridged_list(sorted(each.record.name for each in running if is_unsupported(each.record.protocol)))
+    names = first_few(each.record.name for each in running if is_unsupported(each.record.protocol))
     if not names:
         return None
     message = f"{NON_GUESTS} could lock everybody out of these members, which run a version before 1.9.0: {names}"

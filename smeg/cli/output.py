@@ -24,6 +24,7 @@ from smeg.cli.wrapping import width_on_terminal, wrapped
 from smeg.commands.declaration import R
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.util.dns_labels import readable
+from smeg.util.notation import short_duration
 from smeg.util.text_decoding import without_shaping
 
 _GAP = 2  # Spaces between two columns.
@@ -135,28 +136,13 @@ def local_time(at: object) -> str:
 
 
 def ago(value: object) -> str:
-    return "-" if value is None else f"{duration_text(value)} ago"
+    return "-" if value is None else f"{duration_cell(value)} ago"
 
 
-def duration_text(value: object) -> str:
-    """A duration in seconds as text, in its two largest units."""
+def duration_cell(value: object) -> str:
     if not isinstance(value, int | float) or not isfinite(value):
         return "-"
-    left = max(0, int(value))
-    parts = []
-    for unit, length in (("d", 86400), ("h", 3600), ("m", 60), ("s", 1)):
-        count, left = divmod(left, length)
-        if count:
-            parts.append(f"{count}{unit}")
-    return " ".join(parts[:2]) or "0s"
-
-
-def rough_duration(seconds: float) -> str:
-    """A duration in its largest unit, such as `2 h`."""
-    for unit, length in (("d", 86400), ("h", 3600), ("min", 60)):
-        if seconds >= length:
-            return f"{int(seconds // length)} {unit}"
-    return f"{max(0, int(seconds // 1))} s"
+    return short_duration(value)
 
 
 def size_text(value: object) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from smeg.commands.members import MemberList, MemberRow
 from smeg.commands.shares import ServiceAddressRow
-from smeg.util.wording import first_few
+from smeg.util.notation import first_few
 
 
 def dependency_warnings(member_list: MemberList) -> Iterator[str]:

@@ -11,8 +11,8 @@ from smeg.commands.details import SHOW
 from smeg.commands.node import STATUS
 from smeg.commands.values import SHORT_ID_LENGTH, MeshName
 from smeg.errors import LocalError, SmegError
+from smeg.problems.admin_names import with_admin_names
 from smeg.util.dns_labels import is_label
-from smeg.util.wording import with_admin_names
 
 
 def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit_: bool = False) -> bool:

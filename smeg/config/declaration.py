@@ -8,7 +8,7 @@ from msgspec import Struct
 from smeg.config import command_keys
 from smeg.config.values import Check, boolean, hook, integer, one_of, prefix_rule, seconds
 from smeg.util import notation
-from smeg.util.notation import duration_text
+from smeg.util.notation import duration_text, series
 
 
 class ValueType(Struct, frozen=True):
@@ -64,7 +64,7 @@ def duration_in(low: float, high: float) -> ValueType:
 
 
 def choice(*words: str) -> ValueType:
-    return ValueType(f"{', '.join(words[:-1])} or {words[-1]}", one_of(*words))
+    return ValueType(series(words, "or"), one_of(*words))
 
 
 def _backend(value: str | None) -> object:

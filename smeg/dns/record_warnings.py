@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.dns_records import DnsRecord
-from smeg.model.settings.setting_kinds import abridged_list
+from smeg.util.notation import first_few
 
 
 def incomplete_name_warnings(facts: MeshFacts, record: DnsRecord, mesh_name: str, zone: str) -> Iterator[str]:
@@ -27,4 +27,4 @@ def incomplete_name_warnings(facts: MeshFacts, record: DnsRecord, mesh_name: str
 
 def access_denied_warning(members: list[str], server: str, port: int) -> str:
     remedy = f"allow {port}/udp and {port}/tcp there with `smeg-cli rules edit`"
-    return f"the access rules do not let {abridged_list(members)} reach the DNS server {server}; {remedy}"
+    return f"the access rules do not let {first_few(members)} reach the DNS server {server}; {remedy}"

@@ -33,10 +33,10 @@ from smeg.paths.endpoint_search import Search
 from smeg.paths.recursive_routes import outside_overlay
 from smeg.paths.view import View
 from smeg.problems.tunnels import ENDPOINT_INSIDE_MESH
+from smeg.util.notation import first_few
 from smeg.util.replacing import replace
 
 MAX_LAST_WORKING = 256
-MAX_NAMES_IN_PROBLEM = 3
 
 
 class Resolver(Protocol):
@@ -304,11 +304,9 @@ class MemberEndpoints:
                 self._inside_overlay.add(key)
         self._checked_members = members
 
-        names = sorted(members[key].record.name for key in self._inside_overlay if key in self._choices)
+        names = [members[key].record.name for key in self._inside_overlay if key in self._choices]
         if not names:
             return []
-        who = ", ".join(names[:MAX_NAMES_IN_PROBLEM])
-        if len(names) > MAX_NAMES_IN_PROBLEM:
-            who += f" and {len(names) - MAX_NAMES_IN_PROBLEM} more"
+        who = first_few(names)
         message = f"{who}: the published endpoint is inside the mesh itself, so this node ignores it"
         return [ENDPOINT_INSIDE_MESH.problem(message)]

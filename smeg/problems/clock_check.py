@@ -6,12 +6,12 @@ from datetime import UTC, datetime, timedelta
 
 from smeg.errors import LocalError
 from smeg.problems.daemon import CLOCK_DIFFERS
+from smeg.util.notation import duration_in_words
 
 EARLIEST_PLAUSIBLE_TIME = 1_704_067_200
 """The beginning of 2024 as Unix time. smegmesh did not exist yet."""
 TOLERATED_SKEW_SECONDS = 60
 NTP_ADVICE = "a service such as chrony or systemd-timesyncd keeps it synchronised"
-_UNITS = ((365 * 86400, "years"), (86400, "days"), (3600, "hours"), (60, "minutes"), (1, "seconds"))
 
 
 def utc_time(seconds: float) -> datetime:
@@ -38,12 +38,9 @@ def plausible_time(wall: int, earliest: int, latest: int) -> int:
 
 
 def skew_text(ahead: int) -> str:
-    """Describe a skew of `ahead` seconds, such as `3 days behind`, in the largest unit that fits twice."""
-    seconds = abs(ahead)
-    fitting_units = ((size, unit) for size, unit in _UNITS if seconds >= 2 * size)
-    size, unit = next(fitting_units, _UNITS[-1])
+    """Describe a skew of `ahead` seconds, such as `3 days behind`."""
     direction = "ahead" if ahead > 0 else "behind"
-    return f"{round(seconds / size)} {unit} {direction}"
+    return f"{duration_in_words(abs(ahead))} {direction}"
 
 
 def clock_correction_hint(ahead: int) -> str:

@@ -10,11 +10,11 @@ from msgspec import Struct
 from smeg.commands.owners import OwnedMachine
 from smeg.errors import Problem
 from smeg.model.settings import owners
-from smeg.model.settings.setting_kinds import abridged_list
 from smeg.sso.accounts import is_accepted
 from smeg.sso.claims import address_of
 from smeg.sso.people import Person
 from smeg.sso.policy import Policy
+from smeg.util.notation import first_few
 
 FAILED = "the check has failed"
 _FROZEN = "frozen until the next sign-in"
@@ -77,7 +77,7 @@ def person_rows(
 def unchecked_problems(rows: Sequence[PersonRow]) -> list[Problem]:
     problems = []
     for state, remedy in _REMEDIES.items():
-        names = abridged_list([row.name for row in rows if row.state == state])
+        names = first_few(row.name for row in rows if row.state == state)
         if names:
             problems.append(Problem("unchecked", f"{names}: {state}", remedy))
     return problems

@@ -14,8 +14,8 @@ from smeg.commands.declaration import Ask
 from smeg.commands.devices import PEER_POOL, DeviceOptions, PoolPeer
 from smeg.commands.exits import EXITS, ExitList
 from smeg.errors import LocalError, Problem
-from smeg.model.settings.setting_kinds import abridged_list
 from smeg.sso.policy import Policy
+from smeg.util.notation import first_few
 
 _OFFLINE = ("peer-offline", "peer-unanswered")
 LOW_ROOM = 0.1
@@ -61,7 +61,7 @@ class DevicePool:
         if not _is_low(accepting):
             return None
 
-        full = abridged_list([f"{peer['name']} has {peer['devices']} of {peer['capacity']}" for peer in nearly_full])
+        full = first_few(f"{peer['name']} has {peer['devices']} of {peer['capacity']}" for peer in nearly_full)
         hint = f"add or upgrade a peer; meanwhile, refused people's devices are removed {KEPT_DAYS} days after expiry"
         return Problem("little-room", f"room for devices is running low: {full}", hint)
 
@@ -103,7 +103,7 @@ class DevicePool:
             yield "new devices may get no spare: that needs two public admins, or two `peers` in the policy"
         others = [f"{peer['name']} (has {peer['devices']})" for peer in self._peers if not peer["preferred"]]
         if others:
-            yield f"as a last resort, devices go to other peers, which can read their traffic: {abridged_list(others)}"
+            yield f"as a last resort, devices go to other peers, which can read their traffic: {first_few(others)}"
 
 
 def _exit_nodes(listed: ExitList, peers: list[PoolPeer]) -> set[str]:

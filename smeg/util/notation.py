@@ -1,5 +1,5 @@
 """Parses and formats durations, sizes, numbers and booleans, in the notation that the configuration, the command line,
-scenario scripts and the API share.
+scenario scripts and the API share. It also words the durations and lists in messages.
 
 The parsers raise `ValueError`, which says what is wrong and, if possible, what was probably meant. The caller adds the
 key, line or option.
@@ -8,9 +8,11 @@ key, line or option.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 
+MAX_NAMED = 3
+"""The most items that a message lists, unless it has a limit of its own."""
 SECONDS_PER_UNIT: Mapping[str, float] = {"w": 604800.0, "d": 86400.0, "h": 3600.0, "m": 60.0, "s": 1.0, "ms": 0.001}
 """The largest unit comes first."""
 _UNIT_SPELLINGS: Mapping[str, tuple[str, ...]] = {
@@ -83,7 +85,7 @@ def read_seconds(text: str) -> float:
 
 def _duration_error(normalized: str) -> str:
     if _is_number(normalized):
-        return f"has no unit ({_join_with_or(f'{normalized}{unit}' for unit in 'smhd')})"
+        return f"has no unit ({series((f'{normalized}{unit}' for unit in 'smhd'), 'or')})"
 
     if clock := re.fullmatch(r"([0-9]+):([0-9]+)(?::([0-9]+))?", normalized):
         first, second, third = clock.groups()
@@ -103,7 +105,7 @@ def _duration_error(normalized: str) -> str:
     units = re.findall(r"[^\W\d_]+", normalized)
     unknown = next((unit for unit in units if unit not in _UNIT_OF), None)
     if unknown is not None and normalized[:1].isdecimal():
-        return f"has the unit {short_repr(unknown)}; units are {_join_with_or(SECONDS_PER_UNIT)}"
+        return f"has the unit {short_repr(unknown)}; units are {series(SECONDS_PER_UNIT, 'or')}"
 
     bare_end = re.fullmatch(rf"(?P<start>.*?(?P<unit>[a-z]+)) *{_AMOUNT}", normalized)
     if bare_end and re.fullmatch(DURATION_PATTERN, bare_end["start"]):
@@ -133,6 +135,33 @@ def duration_text(value: float) -> str:
         seconds = f"{microseconds / 1_000_000:.6f}".rstrip("0").rstrip(".")
         parts.append(f"{seconds}s")
     return sign + "".join(parts)
+
+
+def short_duration(seconds: float) -> str:
+    """A duration in its two largest units, such as `2h 5m`."""
+    left = max(0, int(seconds))
+    parts = []
+    for unit in ("d", "h", "m", "s"):
+        count, left = divmod(left, int(SECONDS_PER_UNIT[unit]))
+        if count:
+            parts.append(f"{count}{unit}")
+    return " ".join(parts[:2]) or "0s"
+
+
+def rough_duration(seconds: float) -> str:
+    """A duration in its largest unit, such as `2 h`."""
+    for unit, length in (("d", 86400), ("h", 3600), ("min", 60)):
+        if seconds >= length:
+            return f"{int(seconds // length)} {unit}"
+    return f"{max(0, int(seconds // 1))} s"
+
+
+def duration_in_words(seconds: float) -> str:
+    """A duration in the largest unit that fits twice, such as `36 hours`. So the unit is plural."""
+    for unit, length in (("years", 365 * 86400), ("days", 86400), ("hours", 3600), ("minutes", 60)):
+        if seconds >= 2 * length:
+            return f"{round(seconds / length)} {unit}"
+    return f"{round(seconds)} seconds"
 
 
 def read_size(text: str, unit: int = 1) -> int:
@@ -181,6 +210,21 @@ def read_boolean(text: str) -> bool:
     return _BOOLEANS[normalized]
 
 
-def _join_with_or(words: Iterable[str]) -> str:
-    *most, last = words
-    return f"{', '.join(most)} or {last}"
+def series(words: Iterable[str], conjunction: str = "and") -> str:
+    """`a, b and c`."""
+    match list(words):
+        case [*most, last] if most:
+            return f"{', '.join(most)} {conjunction} {last}"
+        case at_most_one:
+            return "".join(at_most_one)
+
+
+def abridged(items: Sequence[str], limit: int = MAX_NAMED) -> str:
+    """`a, b, c and 2 more`, in the given order."""
+    omitted = len(items) - limit
+    return ", ".join(items[:limit]) + (f" and {omitted} more" if omitted > 0 else "")
+
+
+def first_few(names: Iterable[str]) -> str:
+    """`abridged`, in alphabetical order."""
+    return abridged(sorted(names))

@@ -1,32 +1,3 @@
-"""Formats lists of names for messages, and inserts the names of the admins into hints."""
+"""Serves `why/trace.py`."""
 
-from __future__ import annotations
-
-import re
-from collections.abc import Iterable, Sequence
-
-MAX_NAMED = 3
-_AN_ADMIN = re.compile(r"\b(?:on|ask|have) an admin(?:'s machine)?(?! of| \(|')|\ban admin(?= can )")
-"""Matches "on an admin", "on an admin's machine", "ask an admin", "have an admin" and "an admin can". It skips "an
-admin of" another mesh, "an admin (web)", which has its names, and other possessives, such as "an admin's key".
-Hints have no placeholder, because logs and the manual show them as they are. One that does not match stays valid."""
-
-
-def first_few(names: Iterable[str]) -> str:
-    """`a, b, c and 2 more`, in alphabetical order."""
-    ordered = sorted(names)
-    omitted = len(ordered) - MAX_NAMED
-    return ", ".join(ordered[:MAX_NAMED]) + (f" and {omitted} more" if omitted > 0 else "")
-
-
-def with_admin_names(hint: str, admins: Sequence[str]) -> str:
-    """The hint with the names of the admins after its first `an admin`: `ask an admin (web or db)`."""
-    names = " or ".join(admins[:MAX_NAMED])
-    return _AN_ADMIN.sub(lambda found: f"{found[0]} ({names})", hint, count=1) if admins else hint
-
-
-def with_and(names: Sequence[str]) -> str:
-    """`a, b and c`."""
-    if len(names) <= 1:
-        return "".join(names)
-    return f"{', '.join(names[:-1])} and {names[-1]}"
+from smeg.util.notation import first_few as first_few

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
+from smeg.util.notation import series
+
 Port = tuple[str, int]
 """`tcp` or `udp`, and the port number."""
 
@@ -34,6 +36,6 @@ def in_words(ports: Collection[Port]) -> str:
         match [str(number) for each, number in ports if each == protocol]:
             case [only]:
                 parts.append(f"{protocol.upper()} port {only}")
-            case [*others, last]:
-                parts.append(f"{protocol.upper()} ports {', '.join(others)} and {last}")
+            case [_, _, *_] as several:
+                parts.append(f"{protocol.upper()} ports {series(several)}")
     return " and ".join(parts)

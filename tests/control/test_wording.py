@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.util.wording import with_admin_names
+from smeg.problems.admin_names import with_admin_names
 
 
 @pytest.mark.parametrize(

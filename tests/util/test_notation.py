@@ -20,13 +20,19 @@ from smeg.config.values import endpoint, listening_endpoint, parse_address, pars
 from smeg.edges.system import argument_types
 from smeg.util.dns_labels import label
 from smeg.util.notation import (
+    abridged,
+    duration_in_words,
     duration_text,
+    first_few,
     read_boolean,
     read_duration,
     read_number,
     read_seconds,
     read_size,
     read_whole_number,
+    rough_duration,
+    series,
+    short_duration,
 )
 from tests.helpers.builders import QUICK
 
@@ -206,3 +212,28 @@ def test_a_duration_is_written_in_the_same_way_everywhere(written: str, meaning:
     assert parse_script(f"hosts: {{peers: {{count: 3}}}}\nlasts: '{written}'", "made.yaml").lasts == meaning
     assert parameters.Duration(10**9)(written) == argument_types.seconds(written) == meaning
     assert body_model(InviteRequest, ["expires"]).model_validate({"expires": written}).expires == meaning
+
+
+@pytest.mark.parametrize(
+    ("seconds", "short", "rough", "in_words"),
+    [
+        (0, "0s", "0 s", "0 seconds"),
+        (119, "1m 59s", "1 min", "119 seconds"),
+        (3605, "1h 5s", "1 h", "60 minutes"),
+        (129_661, "1d 12h", "1 d", "36 hours"),
+        (800 * 86400, "800d", "800 d", "2 years"),
+    ],
+)
+def test_durations_in_messages(seconds, short, rough, in_words):
+    assert (short_duration(seconds), rough_duration(seconds), duration_in_words(seconds)) == (short, rough, in_words)
+
+
+def test_a_series_has_its_conjunction_before_the_last_word():
+    assert [series("abc"[:count]) for count in range(4)] == ["", "a", "a and b", "a, b and c"]
+    assert series("abc", "or") == "a, b or c"
+
+
+def test_a_long_list_counts_what_it_leaves_out():
+    assert abridged(["c", "b", "a"]) == "c, b, a"
+    assert abridged(["c", "b", "a"], limit=2) == "c, b and 1 more"
+    assert first_few("edcba") == "a, b, c and 2 more"

@@ -14,10 +14,10 @@ from smeg.errors import Problem
 from smeg.model.settings import tags
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.owners import is_owner_id
-from smeg.model.settings.setting_kinds import abridged_list
 from smeg.model.settings.tag_merging import signed_tags
 from smeg.problems.members import ADMIN_WITH_EXPIRY, OWNER_CONFLICT
 from smeg.util.core import Message
+from smeg.util.notation import first_few
 from smeg.util.schedule import Schedule
 
 
@@ -68,7 +68,7 @@ class AccessAlarms(Behaviour):
                 contested.append(entry)
                 texts.append(f"{entry.name} ({owner_names})")
         if contested:
-            message = f"in {self._mesh}, these machines have the access of several owners: {abridged_list(texts)}"
+            message = f"in {self._mesh}, these machines have the access of several owners: {first_few(texts)}"
             yield OWNER_CONFLICT.problem(message, mesh=self._mesh, node=_short_id(contested[0]))
 
 

@@ -36,7 +36,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import MAX_LIST_ENTRIES, CertifiedNode, Member
 from smeg.documents.removes import NodeEviction, PermanentEviction, key_prefixes, read_as_eviction
 from smeg.errors import LocalError, Problem
-from smeg.model.settings.setting_kinds import abridged_list
+from smeg.util.notation import first_few
 
 MAX_REASON_BYTES = 200
 
@@ -100,7 +100,7 @@ def _removed_members(evictions: list[EvictionEffects]) -> list[Member]:
 
 def _lost_devices(inventory: Inventory, removed: list[Member]) -> list[ProblemRow]:
     names = devices_of(inventory, removed)
-    message = f"these devices have lost their peer, and so their access: {abridged_list(names)}"
+    message = f"these devices have lost their peer, and so their access: {first_few(names)}"
     hint = "add those that are still needed to another peer, with `smeg-cli device add`"
     return [problem_row(Problem("peer-evicted", message, hint))] if names else []
 

@@ -36,8 +36,8 @@ from smeg.model.addressing.ipv4 import parse_mapped, unmapped
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.permission_rows import grant_as_json
 from smeg.model.settings import limits, tags
-from smeg.model.settings.setting_kinds import abridged_list
 from smeg.problems.clock_check import utc_text
+from smeg.util.notation import first_few
 from smeg.util.replacing import replace
 
 _HELP_HINT = "see `smeg-cli grant --help`"
@@ -131,7 +131,7 @@ def _tenure_warnings(context: MeshContext, member: Member, limit: Limit) -> Iter
         yield from name_handovers(context.directory, {member.key: after})
         names = devices_of(context.inventory, [member]) if after.is_temporary else []
         if names:
-            message = f"the access of these devices ends with that of their peer: {abridged_list(names)}"
+            message = f"the access of these devices ends with that of their peer: {first_few(names)}"
             yield Problem(DEVICES_LOST, message, "add them to a permanent peer, with `smeg-cli device add`")
 
 

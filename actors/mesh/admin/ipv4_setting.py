@@ -10,7 +10,7 @@ from actors.mesh.context import MeshContext
 from smeg.commands.shares import SET_IPV4, SetIpv4Request, SignedIpv4Network
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import NONE, PRIVATE, SETTING, derived_network, parse_mesh_network
-from smeg.model.settings.setting_kinds import abridged_list
+from smeg.util.notation import first_few
 
 
 @handles(SET_IPV4)
@@ -41,4 +41,4 @@ def _check_services_stay(context: MeshContext, network: IPv4Network) -> None:
     if outside:
         message = f"the mesh cannot move to {network}, because these services have fixed addresses"
         hint = "remove them with `smeg-cli name remove`, change the network, and add them again"
-        raise LocalError("bad-argument", f"{message}: {abridged_list(outside)}", hint)
+        raise LocalError("bad-argument", f"{message}: {first_few(outside)}", hint)

@@ -11,8 +11,8 @@ from smeg.documents.limits import Limit, write_limit
 from smeg.documents.records import Member
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.limits import has_conflict
-from smeg.model.settings.setting_kinds import abridged_list
 from smeg.problems.clock_check import check_clock
+from smeg.util.notation import first_few
 from smeg.util.replacing import replace
 from smeg.wire.versions import is_unsupported
 
@@ -66,7 +66,7 @@ def revocation_warnings(enforcing: Iterable[Member]) -> Iterator[Problem]:
 
 
 def _unsupported_warnings(members: Iterable[Member], effect: str) -> Iterator[Problem]:
-    names = abridged_list([member.record.name for member in members if is_unsupported(member.record.protocol)])
+    names = first_few(member.record.name for member in members if is_unsupported(member.record.protocol))
     if names:
         hint = "upgrade them with `smeg-cli upgrade`, or drop those that are gone with `smeg-cli forget`"
         yield Problem("old-version", f"members before 1.9.0 {effect}: {names}", hint)

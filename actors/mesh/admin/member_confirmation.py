@@ -22,6 +22,7 @@ from smeg.documents.removes import Confirmation
 from smeg.errors import Problem
 from smeg.problems.members import TOKEN_USES_EXCEEDED
 from smeg.util.core import Message
+from smeg.util.notation import abridged
 from smeg.util.schedule import Schedule
 
 CHECK_INTERVAL = 600.0
@@ -71,10 +72,9 @@ class MemberConfirmer(Behaviour):
         if not quarantined or self._directory.own not in self._directory.admin_nodes():
             return []
         members = [quarantined[node] for node in sorted(quarantined)]
-        names = ", ".join(f"{member.record.name} {node_id(member.key)[:12]}" for member in members[:_NAMES_SHOWN])
-        more = f" and {len(members) - _NAMES_SHOWN} more" if len(members) > _NAMES_SHOWN else ""
+        names = abridged([f"{member.record.name} {node_id(member.key)[:12]}" for member in members], _NAMES_SHOWN)
         mesh = self._directory.mesh_name
-        message = f"a token of {mesh} was used too often, so these members are quarantined: {names}{more}"
+        message = f"a token of {mesh} was used too often, so these members are quarantined: {names}"
         return [TOKEN_USES_EXCEEDED.problem(message, mesh=mesh, node=node_id(members[0].key)[:12])]
 
     def _confirm(self, nodes: set[NodeKey]) -> None:

@@ -15,7 +15,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import Problem
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.setting_kinds import abridged_list
+from smeg.util.notation import first_few
 from smeg.util.replacing import replace
 
 
@@ -32,7 +32,7 @@ def name_handovers(directory: MemberDirectory, changes: Mapping[NodeKey, Member 
     for label in old.contested_labels():
         heirs = [each for each in _holders(new, label) if each not in _holders(old, label)]
         if heirs:
-            described = abridged_list([_describe(after, each) for each in heirs])
+            described = first_few(_describe(after, each) for each in heirs)
             hint = "if that is wrong, rename or evict that machine"
             yield Problem("name-moves", f"after this change, {label} resolves to {described}", hint)
 

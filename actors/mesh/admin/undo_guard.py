@@ -29,8 +29,8 @@ from smeg.errors import Problem
 from smeg.model.devices.details import AdminAction
 from smeg.model.settings import limits, tags
 from smeg.model.settings.owners import ordinary_tags, owner_of
-from smeg.model.settings.setting_kinds import abridged_list
 from smeg.model.settings.setting_versions import vector_of
+from smeg.util.notation import first_few
 from smeg.util.replacing import replace
 
 
@@ -210,7 +210,7 @@ class UndoGuard:
         return merged.next_value(wanted, entry.member.certified.joined_with)
 
     def _report_removed(self, members: list[Member]) -> None:
-        if names := abridged_list(sorted(member.record.name for member in members)):
+        if names := first_few(member.record.name for member in members):
             message = f"these members are removed, because they joined in that time, and it has certified them: {names}"
             self.warnings.append(Problem("members-removed", message, "invite those that you trust again"))
         self.warnings += device_losses(self._before, members)

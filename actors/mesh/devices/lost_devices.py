@@ -8,7 +8,7 @@ from smeg.commands.meshes import DEVICES_LOST
 from smeg.crdt.inventory import Inventory, State
 from smeg.documents.records import Member
 from smeg.errors import Problem
-from smeg.model.settings.setting_kinds import abridged_list
+from smeg.util.notation import first_few
 
 
 def devices_of(inventory: Inventory, peers: Iterable[Member]) -> list[str]:
@@ -22,7 +22,7 @@ def device_losses(inventory: Inventory, peers: Iterable[Member]) -> list[Problem
     if not (names := devices_of(inventory, peers)):
         return []
     message = (
-        f"devices lose their access with their peer, even through a spare: {abridged_list(names)} ({len(names)} in all)"
+        f"devices lose their access with their peer, even through a spare: {first_few(names)} ({len(names)} in all)"
     )
     hint = "to replace a server and keep them, run `smeg-cli restore` with its backup at the same IP address instead"
     return [Problem(DEVICES_LOST, message, hint)]

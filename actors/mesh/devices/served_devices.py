@@ -17,9 +17,9 @@ from smeg.errors import Problem
 from smeg.model.devices import handshake_reports
 from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, Device, valid_listing
 from smeg.model.devices.handshake_reports import MAX_EPOCH, NO_HANDSHAKE, HandshakeReport, published_report
-from smeg.model.settings.setting_kinds import abridged_list
 from smeg.problems.members import DEVICE_KEY_CONFLICT, DEVICES_UNSERVED, TOO_MANY_DEVICES
 from smeg.util.core import Message
+from smeg.util.notation import first_few
 from smeg.util.rate_limits import TokenBuckets
 from smeg.util.schedule import Schedule
 
@@ -153,7 +153,7 @@ class ServedDevices(Behaviour):
         members = self._directory.members
         own = self._directory.own
         if self._own_devices and own in members and not members.is_peer(own):
-            names = abridged_list(sorted(device.name for device in self._own_devices))
+            names = first_few(device.name for device in self._own_devices)
             yield DEVICES_UNSERVED.problem(f"this node is a client, so its devices have no access: {names}")
 
     def _key_conflicts(self) -> Iterator[Problem]:

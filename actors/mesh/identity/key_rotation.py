@@ -27,6 +27,7 @@ from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface_names import interface_name
 from smeg.problems.members import WIREGUARD_KEY_LOST
 from smeg.util.core import Message
+from smeg.util.notation import short_duration
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 
@@ -119,8 +120,7 @@ class KeyRotation(Behaviour):
             raise LocalError("has-devices", message, hint)
 
         if stored.former is not None and stored.former.until > self._wall():
-            seconds = stored.former.until - self._wall()
-            time_left = f"{seconds // 3600} h" if seconds >= 2 * 3600 else f"{seconds // 60 + 1} min"
+            time_left = short_duration(stored.former.until - self._wall())
             message = f"the key was replaced recently, and the old one stays valid for {time_left} more"
             hint = "wait until then, or end it now with `smeg-cli rotate-key --end-old`"
             raise LocalError("key-changing", message, hint)

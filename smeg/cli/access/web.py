@@ -26,7 +26,7 @@ from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.service import API_TOKEN_FILE, api_service
 from smeg.errors import LocalError
 from smeg.util.default_paths import default_folders
-from smeg.util.wording import first_few
+from smeg.util.notation import first_few
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 _TIMEOUT_SECONDS = 30.0

@@ -12,7 +12,7 @@ from typing import Any
 
 import click
 
-from smeg.cli.output import duration_text, show_fields
+from smeg.cli.output import show_fields
 from smeg.cli.parameters import MESH, NODE, Duration, mesh_argument, one_of
 from smeg.cli.program import UNHEALTHY, report, report_error, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
@@ -31,6 +31,7 @@ from smeg.commands.alerts import (
 )
 from smeg.commands.argument_limits import LONGEST_ALERT_DELAY, SHORTEST_ALERT_DELAY
 from smeg.errors import LocalError, SmegError
+from smeg.util.notation import abridged, short_duration
 from smeg.util.text_decoding import decode
 
 _MAX_INPUT_BYTES = 64 * 1024
@@ -96,7 +97,7 @@ def add(
     The exit status is 3 if the test message fails. Nothing changes then.
     """
     if after is not None and after < SHORTEST_ALERT_DELAY:
-        raise click.UsageError(f"--after must be at least {duration_text(SHORTEST_ALERT_DELAY)}")
+        raise click.UsageError(f"--after must be at least {short_duration(SHORTEST_ALERT_DELAY)}")
     request: AddWebhookRequest = {
         "mesh": mesh,
         "url": _read_url() if url == "-" else url,
@@ -164,7 +165,7 @@ def _show_webhook(webhook: WebhookRow) -> None:
     fields = {
         "mesh": webhook["mesh"]["name"],
         "webhook": f"{webhook['host']} ({webhook['format']}{origin})",
-        "after": f"{duration_text(webhook['after'])} offline",
+        "after": f"{short_duration(webhook['after'])} offline",
         "only": ", ".join(webhook["watch"]),
         "ignored": ", ".join(webhook["ignore"]),
         "watched": _names(webhook["watched"]) or "nobody",
@@ -177,10 +178,7 @@ def _show_webhook(webhook: WebhookRow) -> None:
 
 
 def _names(members: Iterable[WatchedMember | WatchedService]) -> str:
-    names = [member["name"] for member in members]
-    shown = ", ".join(names[:_MAX_NAMED])
-    omitted = len(names) - _MAX_NAMED
-    return f"{shown} and {omitted} more" if omitted > 0 else shown
+    return abridged([member["name"] for member in members], _MAX_NAMED)
 
 
 @notify.command()

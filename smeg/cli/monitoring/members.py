@@ -24,7 +24,6 @@ from smeg.cli.output import (
     names_of,
     print_message,
     relay_names,
-    rough_duration,
     sanitise,
     short_id,
     show_rows_unwrapped,
@@ -47,6 +46,7 @@ from smeg.commands.members import (
 )
 from smeg.commands.values import NEVER
 from smeg.model.settings.owners import ordinary_tags
+from smeg.util.notation import rough_duration
 
 STATES = get_args(MemberState)
 _STATE_CHOICES = ("online", "offline", "disabled", *STATES)

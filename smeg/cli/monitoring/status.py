@@ -10,7 +10,7 @@ import click
 from smeg.cli.output import (
     Cell,
     cell_text,
-    duration_text,
+    duration_cell,
     exceptions_text,
     labelled_fields,
     local_time,
@@ -175,7 +175,7 @@ def _exit_text(exit_: ExitStatus | None) -> str:
 def _daemon_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:
     yield "node", short_id(result, "node") if is_terminal else cell_text(result, "node")
     yield from labelled_fields(result, "version")
-    yield "uptime", duration_text(result["uptime"])
+    yield "uptime", duration_cell(result["uptime"])
     if gossip := result["gossip"]:
         yield "gossip", _gossip_text(gossip)
     if userspace := result.get("userspace"):

@@ -22,8 +22,8 @@ from smeg.edges.dns.host_resolver import HOSTS_FILE, is_system_resolver
 from smeg.edges.underlay.remote_hosts import resolve
 from smeg.errors import LocalError, SmegError
 from smeg.problems.names import NAMES_NEED_DNS, NAMES_NOT_FOUND, NOTE_CODES, RESOLVED_FALLBACK
+from smeg.util.notation import first_few
 from smeg.util.replacing import replace
-from smeg.util.wording import first_few
 
 _FQDN_TIMEOUT = 5.0  # In seconds, like all timeouts here.
 _SHORT_NAMES_TIMEOUT = 20.0

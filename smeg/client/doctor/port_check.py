@@ -17,7 +17,7 @@ from typing import NamedTuple
 from smeg.client.doctor.findings import Facts, Finding, Firewall, MeshPortTest, State
 from smeg.config.configuration import Config
 from smeg.documents.endpoints import is_private
-from smeg.util.wording import with_and
+from smeg.util.notation import series
 from smeg.wire.ports import Port, in_words, peer_ports
 
 OPEN_UPSTREAM = (
@@ -166,18 +166,18 @@ def _test_findings(test: MeshPortTest, facts: Facts, config: Config) -> Iterator
         if each.missed:
             yield _missed_probe_finding(each, test.interface, facts, config)
         else:
-            labels_by_members.setdefault(with_and(each.reached), []).append(each.label)
+            labels_by_members.setdefault(series(each.reached), []).append(each.label)
     for members, labels in labels_by_members.items():
-        yield Finding("firewall", State.GOOD, f"{members} reached {with_and(labels)} of this host")
+        yield Finding("firewall", State.GOOD, f"{members} reached {series(labels)} of this host")
 
 
 def _missed_probe_finding(result: _ProbeResult, interface: str, facts: Facts, config: Config) -> Finding:
     port, label, reached, missed, is_doubtful = result
-    message = f"packets from {with_and(missed)} to {label} of this host did not arrive"
+    message = f"packets from {series(missed)} to {label} of this host did not arrive"
     if reached:
-        message += f", but those from {with_and(reached)} did"
+        message += f", but those from {series(reached)} did"
     firewall_names = [firewall.name for firewall in facts.firewalls]
-    firewalls = f"; active here: {with_and(firewall_names)}" if firewall_names else ""
+    firewalls = f"; active here: {series(firewall_names)}" if firewall_names else ""
     hint = _how_to_open(facts, config, port, interface)
 
     is_ping = port is None
@@ -185,7 +185,7 @@ def _missed_probe_finding(result: _ProbeResult, interface: str, facts: Facts, co
     is_client = config.is_client or (facts.daemon is not None and facts.daemon.is_client)
     if is_doubtful:
         state = State.WARNING if facts.firewalls else State.UNKNOWN
-        message = f"{message}, but the network of {with_and(missed)} may block UDP{firewalls}"
+        message = f"{message}, but the network of {series(missed)} may block UDP{firewalls}"
         return Finding("firewall", state, message, f"if that network allows UDP: {hint}")
     if is_ping and not facts.firewalls and daemon_has_problems:
         # Pings need a tunnel, and the daemon's problem may be why there is none.
@@ -255,9 +255,9 @@ def _untested_finding(facts: Facts, config: Config) -> Finding:
     are, have = ("are", "have") if len(names) > 1 else ("is", "has")
     commands = commands_to_open(facts, config)
     if not commands:
-        message = f"{with_and(names)} {are} active, and {have} firewall rules for the ports of the mesh"
+        message = f"{series(names)} {are} active, and {have} firewall rules for the ports of the mesh"
         return Finding("firewall", State.GOOD, message)
-    message = f"{with_and(names)} {are} active, and {_why_untested(facts)}"
+    message = f"{series(names)} {are} active, and {_why_untested(facts)}"
     return Finding("firewall", State.UNKNOWN, message, _with_commands("open the ports with", commands, names))
 
 
@@ -272,7 +272,7 @@ def _outgoing_findings(facts: Facts) -> Iterator[Finding]:
 def _why_untested(facts: Facts) -> str:
     unanswered = sorted({name for test in facts.tests for name in test.unanswered})
     if unanswered:
-        return f"{with_and(unanswered)} did not report whether packets arrive here"
+        return f"{series(unanswered)} did not report whether packets arrive here"
     return "no other member could test this host's ports"
 
 

@@ -26,8 +26,8 @@ from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.kernel_routing import Network
 from smeg.problems.blocked_subnets import BlockedSubnets
 from smeg.problems.routes import CONTAINERS_BLOCKED
+from smeg.util.notation import abridged
 
-MAX_SHOWN = 3
 _OPTION = re.compile(r'(! )?(-[\w-]+)((?: (?:"[^"]*"|[^-!\s]\S*))*)')
 """An iptables option: its negation, its name and its values."""
 _IGNORED_OPTIONS = ("-A", "-m", "--comment")
@@ -121,10 +121,9 @@ def _dropped_destinations(rules: Iterable[_Rule], interface: str) -> Iterator[Ne
 
 def _problem(blocked: Collection[_Blocked]) -> Problem:
     addresses = list(dict.fromkeys(_address_or_prefix(each.destination) for each in blocked))
-    more = f" and {len(addresses) - MAX_SHOWN} more" if len(addresses) > MAX_SHOWN else ""
     subnets = tuple(dict.fromkeys(str(each.subnet) for each in blocked))
     commands = ", ".join(dict.fromkeys(f"`{each.list_command}`" for each in blocked))
-    shown = f"{', '.join(addresses[:MAX_SHOWN])}{more} in {', '.join(subnets)}"
+    shown = f"{abridged(addresses)} in {', '.join(subnets)}"
     message = f"the firewall drops the packets of members for {shown} before routing (see {commands})"
 
     interfaces = ":".join(dict.fromkeys(each.interface for each in blocked))

@@ -24,6 +24,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.util.dns_labels import label_or_text
+from smeg.util.notation import abridged
 
 MIN_ID_PREFIX = 4
 """The length from which an id prefix competes with names. Shorter names match many ids by chance."""
@@ -116,10 +117,7 @@ def member_candidates(members: Mapping[NodeKey, Member], rank: int = 0) -> Itera
 
 def ambiguous_name_error(text: str, candidates: Sequence[str]) -> LocalError:
     """The error for a text with several matches. Each candidate has to show an id or an address."""
-    more = len(candidates) - MAX_CANDIDATES
-    listed = ", ".join(sorted(candidates)[:MAX_CANDIDATES])
-    if more > 0:
-        listed += f" and {more} more"
+    listed = abridged(sorted(candidates), MAX_CANDIDATES)
     return LocalError("ambiguous-node", f"{text!r} could be any of {listed}", "use the id, or the address of a device")
 
 

@@ -39,9 +39,8 @@ from smeg.model.settings.setting_history import HistoryLine, MemberName
 from smeg.problems.kind import ProblemKind
 from smeg.problems.members import IPV4_CONFLICT, LIMIT_CONFLICT, RULES_CONFLICT, TAGS_CONFLICT
 from smeg.problems.names import DNS_RECORDS_CONFLICT
+from smeg.util.notation import first_few
 
-MAX_NAMED = 5
-"""The most tags or names that a message lists."""
 MergedStates = Mapping[str, MergedState]
 
 
@@ -106,7 +105,7 @@ def _tags_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem
     ]
     if not overruled:
         return None
-    names = abridged_list(overruled)
+    names = first_few(overruled)
     message = f"in {mesh.name}, one admin granted a tag while another revoked it, so it is revoked: {names}"
     return TAGS_CONFLICT.problem(message)
 
@@ -120,7 +119,7 @@ def _limit_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Proble
     # By the name of its setting, the member or device to which a limit applies.
     holders = {limits.Holder.of(each.certified).setting: each.record.name for each in mesh.members.values()}
     holders |= {limits.device_setting_name(device): device.name for device in mesh.devices}
-    names = abridged_list([holders[setting] for setting in contested & holders.keys()])
+    names = first_few([holders[setting] for setting in contested & holders.keys()])
     if not names:
         return None
     change = f"in {mesh.name}, admins changed the permissions or the expiry of {names} concurrently"
@@ -135,7 +134,7 @@ def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Proble
     lost = merged.lost | service_addresses.lost_changes(merged, services)
     if not lost:
         return None
-    names = abridged_list([key.removesuffix(".") for key in lost])
+    names = first_few([key.removesuffix(".") for key in lost])
     message = f"in {mesh.name}, admins changed {names} concurrently, so one change is not in force"
     return DNS_RECORDS_CONFLICT.problem(message)
 
@@ -143,10 +142,6 @@ def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Proble
 def _concurrent_changes(merged_states: MergedStates, name: str) -> Sequence[ChangeVersion]:
     state = merged_states.get(name)
     return state.concurrent if state else ()
-
-
-def abridged_list(words: list[str]) -> str:
-    return ", ".join(sorted(words)[:MAX_NAMED]) + (" and more" if len(words) > MAX_NAMED else "")
 
 
 KINDS = (

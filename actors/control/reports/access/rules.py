@@ -45,8 +45,8 @@ from smeg.errors import LocalError
 from smeg.model.settings.enforced_rules import read_report
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.model.settings.owners import is_called
+from smeg.problems.admin_names import with_admin_names
 from smeg.util.dns_labels import label_or_text
-from smeg.util.wording import with_admin_names
 from smeg.wire.versions import is_unsupported
 
 _MAX_PAIRS = 100

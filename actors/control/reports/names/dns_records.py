@@ -23,7 +23,7 @@ from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name
 from smeg.problems import names as problems
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.util.domains import closest, outermost
-from smeg.util.wording import first_few
+from smeg.util.notation import first_few
 
 NameServices = Mapping[str, DnsRecordsApplied | None]
 """The actors that serve names on this host, `hosts` (/etc/hosts) and `dns`, each with its last report."""

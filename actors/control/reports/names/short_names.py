@@ -17,7 +17,7 @@ from smeg.problems.names import (
     SHORT_NAMES_UNSAVED,
     SHORT_NAMES_UNSERVED,
 )
-from smeg.util.wording import first_few
+from smeg.util.notation import first_few
 
 _REASONS = {
     ShortNameOwner.RESOLVER: "this host's resolver has another address for {it}",

@@ -22,8 +22,8 @@ from smeg.model.membership.members import Members
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.problems.host import NO_DEFAULT_ROUTE
 from smeg.problems.tunnels import ISOLATED_PEER, NO_PEER, ONLY_CLIENTS
+from smeg.util.notation import MAX_NAMED, first_few, series
 from smeg.util.replacing import replace
-from smeg.util.wording import MAX_NAMED, first_few, with_and
 from smeg.wire.ports import DEFAULT_WIREGUARD_PORT, in_words, inviter_ports
 
 _STALE_DNS_RESULTS = (DialResult.REFUSED, DialResult.OTHER_NODE, DialResult.NO_ANSWER)
@@ -65,7 +65,7 @@ def _exits_with_kill_switch(view: MeshView, own: NodeKey, policy: RoutePolicy | 
 
 def _diagnosis(view: MeshView, table: Members, peers: list[NodeKey], old_hosts: list[str], exits: list[str]) -> Problem:
     """`old_hosts` are this node's old addresses. The kill switch of the exit nodes `exits` blocks captive portals."""
-    stale_address_clause = f"they only know this node's old address, {with_and(old_hosts)}"
+    stale_address_clause = f"they only know this node's old address, {series(old_hosts)}"
     if not peers:
         cause = stale_address_clause if old_hosts else "this node accepts no incoming connections"
         message = f"no member of {view.name} answers, and {cause}"

@@ -22,7 +22,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.paths.choice import ChosenPath, PathType, Reason, choose_path
 from smeg.paths.view import View as PathInputs
-from smeg.util.wording import first_few
+from smeg.util.notation import first_few
 
 KINDS: tuple[PathKind, ...] = ("direct", "relay", "tcp", "none")
 _KIND_BY_TYPE: Mapping[PathType, PathKind] = {

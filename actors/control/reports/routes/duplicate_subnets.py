@@ -14,7 +14,7 @@ from smeg.model.membership.annex_table import authors
 from smeg.model.routes.advertisement_labels import is_for_routes
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.problems.routes import SUBNET_IN_TWO_MESHES
-from smeg.util.wording import first_few
+from smeg.util.notation import first_few
 
 _Routers = Mapping[Network, set[NodeKey]]
 

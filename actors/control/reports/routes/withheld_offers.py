@@ -22,8 +22,8 @@ from smeg.model.routes.withheld_offers import impaired_subnets, withheld_offers
 from smeg.problems.exits import EXIT_AVOIDED, EXIT_UNAVAILABLE
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.routes import ADVERTISEMENT_WITHHELD, SUBNET_ROUTER_IMPAIRED
+from smeg.util.notation import MAX_NAMED, first_few
 from smeg.util.replacing import replace
-from smeg.util.wording import MAX_NAMED, first_few
 
 MAX_NOTES = 8
 

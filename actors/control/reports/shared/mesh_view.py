@@ -32,9 +32,9 @@ from smeg.model.settings.rules_value import summary
 from smeg.model.tunnels.interface import InterfaceState, PeerStats, Quality
 from smeg.model.tunnels.path_state import PathState
 from smeg.paths.relays import Relays
+from smeg.problems.admin_names import with_admin_names
 from smeg.util.core import Message
 from smeg.util.replacing import replace
-from smeg.util.wording import with_admin_names
 
 
 class MeshView(Struct):

@@ -21,7 +21,7 @@ from smeg.model.routes.shares import range_of
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import ALIAS_SHARED, ALIAS_TAKEN, NAME_CONFLICT, NAME_SHARED, NAME_TAKEN
 from smeg.problems.routes import ADDRESS_CONFLICT
-from smeg.util.wording import first_few
+from smeg.util.notation import first_few
 
 MAX_NOTES = 5
 """Conflicts of one kind that get a note each. One more note names the others."""

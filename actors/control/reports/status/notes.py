@@ -38,7 +38,7 @@ from smeg.problems.tunnels import (
     RELAYS_CAN_READ,
     UDP_BLOCKED,
 )
-from smeg.util.wording import first_few, with_and
+from smeg.util.notation import first_few, series
 from smeg.wire.versions import is_unsupported
 
 
@@ -220,7 +220,7 @@ def _paused_exit(policy: RoutePolicy) -> Iterator[Problem]:
 
 def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Problem:
     several = len(meshes) > 1
-    keys = f"the {kind} keys of {with_and(meshes)} exist" if several else f"the {kind} key of {meshes[0]} exists"
+    keys = f"the {kind} keys of {series(meshes)} exist" if several else f"the {kind} key of {meshes[0]} exists"
     message = f"{keys} only on this machine; if {'they are' if several else 'it is'} lost, nobody can {purpose}"
     return ADMIN_KEY_ONLY_HERE.problem(message)
 

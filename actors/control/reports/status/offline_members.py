@@ -21,7 +21,7 @@ from smeg.model.devices.device_list import published_devices
 from smeg.model.routes.advertisement_labels import advertised, originated_networks
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems.tunnels import MEMBERS_OFFLINE
-from smeg.util.wording import first_few, with_and
+from smeg.util.notation import first_few, series
 
 RESUME_GRACE_SECONDS = 5.0
 """After a suspend or a network change, this node needs this long to learn which members have returned."""
@@ -100,7 +100,7 @@ def _pruned_note(view: MeshView, functions: dict[NodeKey, list[str]], public_pee
 def _needed_for(functions: dict[NodeKey, list[str]]) -> str:
     verb = "are" if len(functions) > 1 else "is"
     all_functions = {function for provided in functions.values() for function in provided}
-    return f"which {verb} needed for {with_and(sorted(all_functions))}"
+    return f"which {verb} needed for {series(sorted(all_functions))}"
 
 
 def _replaced_note(view: MeshView, old: Member, functions: list[str]) -> Problem:
@@ -110,7 +110,7 @@ def _replaced_note(view: MeshView, old: Member, functions: list[str]) -> Problem
     is_only_one = sum(view.record_name(key) == name for key in view.pruned) == 1
     message = (
         f"{name} ({short_id}) is offline in {view.name}, and another member has its name; "
-        f"the offline one provided {with_and(sorted(functions))}"
+        f"the offline one provided {series(sorted(functions))}"
     )
     old_name = name if is_only_one else short_id
     return MEMBERS_OFFLINE.problem(message, "replaced", name=name, mesh=view.name, old=old_name)

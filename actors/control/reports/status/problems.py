@@ -17,7 +17,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.problems.tunnels import PEER_UNREACHABLE
-from smeg.util.wording import first_few
+from smeg.util.notation import first_few
 
 UNREACHABLE_AFTER = 10.0
 """Seconds without a response after which a peer is a problem. Until then, another endpoint or a relay may work."""

@@ -12,7 +12,7 @@ from smeg.documents.records import Member
 from smeg.errors import Problem
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.members import UNSUPPORTED_OFFLINE, UNSUPPORTED_VERSION
-from smeg.util.wording import first_few
+from smeg.util.notation import first_few
 from smeg.wire.versions import is_unsupported
 
 SETTLE_SECONDS = 5.0

@@ -14,7 +14,7 @@ from smeg.model.host_setup.host_plan import NOT_INTERNET
 from smeg.model.host_setup.kernel_routing import Address
 from smeg.model.routes.advertisement_labels import advertised
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
-from smeg.util.wording import MAX_NAMED, first_few
+from smeg.util.notation import MAX_NAMED, first_few
 
 
 def is_on_internet(address: Address) -> bool:
