@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Severity
 
-INSTALL_HINT = "install nftables (`sudo apt install nftables`; dnf, pacman and zypper use the same name)"
+INSTALL_HINT = "install nftables (`sudo apt install nftables`; other distributions use the same name)"
 NFT_REMEDIES = {
     DEFAULT_REMEDY: "smeg-node tries again; `sudo nft list tables` shows whether nft works at all",
     "nft_missing": INSTALL_HINT,

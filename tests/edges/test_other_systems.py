@@ -161,9 +161,10 @@ def test_another_kernel_is_refused_before_anything_else(tmp_path, wanted):
 @pytest.mark.parametrize(
     ("manager", "package", "hint"),
     [
-        ("apt", "openssh-client", "run `sudo apt install openssh-client`"),
+        ("apt-get", "openssh-client", "run `sudo apt-get update && sudo apt-get install openssh-client`"),
         ("dnf", "openssh-client", "run `sudo dnf install openssh-clients`"),
-        ("pacman", "iputils-ping", "run `sudo pacman -S iputils`"),
+        ("pacman", "iputils-ping", "run `sudo pacman -S --needed iputils`"),
+        ("yum", "iproute2", "run `sudo yum install iproute`"),
         ("zypper", "graphviz", "run `sudo zypper install graphviz`"),
         ("apk", "iputils-ping", "get the package that Debian calls iputils-ping"),
     ],

@@ -8,7 +8,8 @@
 #   PREFIX.versions/go-back       a copy of this script for the timer, while an upgrade is not confirmed
 set -eu
 umask 022
-export PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+# Advice to the user names only a package manager that is in the PATH.
+[ "${1-}" = package-manager ] || export PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 unset CDPATH
 
 package_folder=/usr/lib/smegmesh
@@ -626,5 +627,9 @@ main() {
   esac
 }
 
-# needs.sh installs its packages with the first form.
-if [ "${1-}" = apt-install ]; then shift && apt_install "$@" 3>&1; else main "$@"; fi </dev/null
+# The first two forms are for needs.sh and package-names.sh. This script cannot use their code, as it is also sent alone.
+case ${1-} in
+  apt-install) shift && apt_install "$@" 3>&1 ;;
+  package-manager) package_manager ;;
+  *) main "$@" ;;
+esac </dev/null

@@ -1,23 +1,10 @@
 # shellcheck shell=sh
-# Tells needs.sh how this machine's distribution names and installs packages. All other files use Debian's names.
+# Tells needs.sh and install_hints.py how this machine's distribution names and installs packages. All other files use
+# Debian's names. Source it with $0 set to a file in this folder.
 
 has() { command -v "$1" >/dev/null; }
 
-# Distributions also package each other's managers, and openSUSE has an apt-get that calls zypper.
-package_manager() {
-  if [ -e /etc/debian_version ] && has apt-get; then
-    echo apt-get
-    return
-  fi
-  for each in dnf yum zypper pacman apt-get; do
-    if has $each; then
-      echo $each
-      return
-    fi
-  done
-}
-
-manager=$(package_manager)
+manager=$(sh "$(dirname "$0")/install.sh" package-manager)
 
 install_command() {
   case $manager in
@@ -51,7 +38,7 @@ local_name() {
     return
   fi
   case $1 in
-    cmake | curl | gcc | git | make | nftables | tar | util-linux | wireguard-tools) _by_manager "$1" "$1" "$1" ;;
+    cmake | curl | gcc | git | graphviz | make | nftables | tar | util-linux | wireguard-tools) _by_manager "$1" "$1" "$1" ;;
     g++) _by_manager gcc-c++ gcc gcc-c++ ;;
     hostname) _by_manager hostname inetutils hostname ;;
     iproute2) _by_manager iproute iproute2 iproute2 ;;
@@ -61,6 +48,7 @@ local_name() {
     libssl-dev) _by_manager openssl-devel openssl libopenssl-devel ;;
     libzmq3-dev) _by_manager zeromq-devel zeromq zeromq-devel ;;
     mount) _by_manager util-linux util-linux util-linux ;;
+    openssh-client) _by_manager openssh-clients openssh openssh-clients ;;
     pkg-config) _by_manager pkgconf-pkg-config pkgconf pkg-config ;;
     procps) _by_manager procps-ng procps-ng procps ;;
     python3 | python3-venv) _by_manager python3 python python3 ;;
