@@ -14,8 +14,7 @@ names take the place of the destinations.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
-from ipaddress import IPv6Network, ip_address
+from ipaddress import IPv6Network
 from typing import Protocol
 
 from msgspec import Struct
@@ -26,9 +25,8 @@ from smeg.model.addressing.ipv4 import mapped
 from smeg.model.host_setup.kernel_routing import Address, Network
 from smeg.model.host_setup.nft_text import FAMILIES, MESHES, Chains, only_ipv
 from smeg.model.routes.probing import PROBE_INTERVAL, HealthCheck
-from smeg.model.routes.withheld_offers import Withheld
+from smeg.model.routes.withheld_offers import Withheld, read_silent_neighbours, silence_text
 from smeg.problems.routes import LAN_SILENT, SUBNET_HOSTS_SILENT
-from smeg.util.notation import abridged
 from smeg.util.schedule import Schedule
 
 ANSWER_TIMEOUT = 1.0
@@ -218,7 +216,7 @@ class LanMonitor:
         """Expect answers from the hosts that an inherited mark names. Returns the destinations; none without a mark."""
         for marks in self.inherited_marks.values():
             if reason := marks.get(_as_offer(network)):
-                hosts = [each for each in _named_addresses(reason) if each in network]
+                hosts = [each for each in read_silent_neighbours(reason) if each in network]
                 subnet.remember_hosts(hosts)
                 # Behind a gateway the mark names only that gateway, and any address of the subnet leads to it.
                 return hosts or [network[network.num_addresses // 2]]
@@ -243,7 +241,7 @@ class LanMonitor:
             if gateway.interface in links and gateway.address.version == network.version:
                 gateways.append(gateway)
         routers = self._other_routers(network, links) if links else []
-        return _Round(routers=(*_first_few(gateways), *_first_few(routers)), hosts=tuple(hosts))
+        return _Round(routers=(*_distinct_few(gateways), *_distinct_few(routers)), hosts=tuple(hosts))
 
     def _other_routers(self, network: Network, links: Collection[str]) -> Iterator[Neighbour]:
         """The site's other routers that are neighbours on these links."""
@@ -266,7 +264,7 @@ def _healthy() -> HealthCheck:
     return HealthCheck(SILENT_ROUNDS, reached=True)
 
 
-def _first_few(neighbours: Iterable[Neighbour]) -> list[Neighbour]:
+def _distinct_few(neighbours: Iterable[Neighbour]) -> list[Neighbour]:
     return list(dict.fromkeys(neighbours))[:MAX_TARGETS]
 
 
@@ -279,15 +277,4 @@ def _overlap(one: Network, other: Network) -> bool:
 
 
 def _describe(silent: _Round) -> str:
-    targets = silent.targets
-    protocol = "ARP" if targets[0].address.version == 4 else "neighbour discovery"
-    interfaces = ", ".join(dict.fromkeys(each.interface for each in targets))
-    addresses = abridged([str(each.address) for each in targets], MAX_TARGETS)
-    return f"no answer to {protocol} on {interfaces} from {addresses}"
-
-
-def _named_addresses(reason: str) -> Iterator[Address]:
-    """The addresses that `_describe` has listed."""
-    for word in reason.split():
-        with suppress(ValueError):  # Most words are not addresses.
-            yield ip_address(word.removesuffix(","))
+    return silence_text([each.interface for each in silent.targets], [each.address for each in silent.targets])

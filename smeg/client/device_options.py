@@ -15,8 +15,16 @@ from smeg.model.devices.files import MAX_DNS_SERVERS, MAX_NETWORKS, MESH_DNS, NO
 _DEFAULT = "auto"
 
 
+class OptionError(LocalError):
+    def __init__(self, option: str, reason: str, hint: str) -> None:
+        super().__init__("bad-argument", f"--{option}: {reason}", hint)
+        self.args = (option, reason, hint)  # Another process rebuilds the error from them.
+        self.option = option
+        self.reason = reason
+
+
 def read_options(request: ConfigFileOptions, previous: ChosenOptions) -> FileOptions:
-    """Parse the options in `request`. A missing one keeps its `previous` value. Raises `LocalError`.
+    """Parse the options in `request`. A missing one keeps its `previous` value. Raises `OptionError`.
     The network `ranges` stands for the mapped subnets (1:1 NAT), which then replace the real IPv4 subnets."""
     with _option_errors("networks", "write shared subnets such as 192.168.2.0/24, or `ranges`"):
         words = _split_values(request.get("networks", previous["networks"]), MAX_NETWORKS)
@@ -60,4 +68,4 @@ def _option_errors(option: str, hint: str) -> Iterator[None]:
     try:
         yield
     except ValueError as error:
-        raise LocalError("bad-argument", f"--{option}: {str(error)[:200]}", hint) from None
+        raise OptionError(option, str(error)[:200], hint) from None

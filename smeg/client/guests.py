@@ -280,7 +280,8 @@ def plan_in_force(ask: Ask, mesh: str, plan: GuestPlan) -> Iterator[list[Problem
         if error.problem.code == "rules-changed":
             raise
         message = f"{error.problem.message}\nversion {version} of the rules, with the guest's rule, stays in force"
-        raise type(error)(error.problem.code, message, error.problem.hint) from error
+        error.problem = Problem(error.problem.code, message, error.problem.hint)
+        raise
 
 
 def _offline_warnings(offline: Sequence[NodeName]) -> Iterator[Problem]:

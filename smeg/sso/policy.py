@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from smeg.client.device_options import read_options
+from smeg.client.device_options import OptionError, read_options
 from smeg.commands.devices import ConfigFileOptions
 from smeg.config.yaml_nodes import is_empty, line_of, shown_key
 from smeg.config.yaml_reader import Entries, YamlReader, read_with_diagnostics
@@ -252,10 +252,9 @@ class _Reader(YamlReader):
         for options in (ConfigFileOptions(networks=[*policy.networks]), ConfigFileOptions(dns=[*policy.dns])):
             try:
                 read_options(options, FileOptions().fields())
-            except LocalError as error:
-                (key,) = options
-                reason = error.problem.message.removeprefix(f"--{key}: ")
-                self.add_mistake(entries[key][0], key, f"is invalid ({reason})", _DEVICE_LISTS[key])
+            except OptionError as error:
+                key = error.option
+                self.add_mistake(entries[key][0], key, f"is invalid ({error.reason})", _DEVICE_LISTS[key])
         if "mesh" in policy.dns[1:]:
             self.add_mistake(entries["dns"][0], "dns", "does not begin with mesh", _DEVICE_LISTS["dns"])
         if policy.exit and policy.networks:

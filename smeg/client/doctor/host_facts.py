@@ -25,7 +25,7 @@ from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
 from smeg.edges.system.interfaces import all_addresses
 from smeg.edges.system.sysctls import IPV6_CONF, ipv6_state, read_kernel_file
 from smeg.edges.underlay.addresses import local_addresses
-from smeg.edges.underlay.remote_hosts import resolve
+from smeg.edges.underlay.remote_hosts import UnresolvableError, resolve
 from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.kernel_routing import PROTOCOL
 from smeg.problems.kind import without_surrogates
@@ -170,14 +170,14 @@ def networkd_keeps_rules(configuration: str) -> bool:
 
 
 def _lookup_errors(hosts: Iterable[str]) -> dict[str, str]:
-    """Why each name cannot be resolved: the end of the message "cannot resolve NAME: REASON". Empty if it can."""
+    """Why each name cannot be resolved. Empty if it can."""
     names = [host for host in dict.fromkeys(hosts) if _is_name(host)]
     errors = dict.fromkeys(names[:MAX_NAMES], "")
     for name in errors:
         try:
             resolve(name, port=1, timeout=RESOLVE_SECONDS)
-        except LocalError as error:
-            errors[name] = error.problem.message.rpartition(": ")[2]
+        except UnresolvableError as error:
+            errors[name] = error.reason
     return errors
 
 

@@ -32,7 +32,14 @@ _ANY_PORT = 9
 _lookup_slots = BoundedSemaphore(MAX_RESOLVING)
 
 
-class NoAnswerError(LocalError):
+class UnresolvableError(LocalError):
+    def __init__(self, host: str, reason: str) -> None:
+        super().__init__("unresolvable", f"cannot resolve {host!r}: {reason}", "check the name and the DNS")
+        self.args = (host, reason)  # Another process rebuilds the error from them.
+        self.reason = reason
+
+
+class NoAnswerError(UnresolvableError):
     """A DNS lookup timed out, so it is unknown whether the name exists."""
 
 
@@ -48,13 +55,13 @@ def resolve(host: str, port: int, timeout: float = RESOLVE_SECONDS) -> tuple[End
         return (Endpoint(_canonical(host.removeprefix("[").removesuffix("]")), port),)
 
     if not _lookup_slots.acquire(blocking=False):
-        raise _unresolvable_error(host, f"{MAX_RESOLVING} other names are already being looked up", NoAnswerError)
+        raise NoAnswerError(host, f"{MAX_RESOLVING} other names are already being looked up")
     results: SimpleQueue[tuple[str, ...] | LocalError] = SimpleQueue()
     Thread(target=_look_up, args=(host, results), name=f"resolve {host}", daemon=True).start()
     try:
         result = results.get(timeout=timeout)
     except Empty:
-        raise _unresolvable_error(host, f"no answer within {timeout:g} s", NoAnswerError) from None
+        raise NoAnswerError(host, f"no answer within {timeout:g} s") from None
     if isinstance(result, LocalError):
         raise result
     return tuple(Endpoint(address, port) for address in result)
@@ -73,15 +80,15 @@ def _look_up(host: str, results: SimpleQueue[tuple[str, ...] | LocalError]) -> N
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)
         addresses = tuple(dict.fromkeys(_literal_addresses(found)))
-        results.put(addresses or _unresolvable_error(host, "no usable address"))
+        results.put(addresses or UnresolvableError(host, "no usable address"))
     except socket.gaierror as error:
         # No server has responded, perhaps because queries are routed to an exit node that is down.
         is_timeout = error.errno == socket.EAI_AGAIN
-        kind = NoAnswerError if is_timeout else LocalError
+        kind = NoAnswerError if is_timeout else UnresolvableError
         direct = _resolve_directly(host, bypass_cache=False) if is_timeout else ()
-        results.put(direct or _unresolvable_error(host, error.strerror or "not a host name", kind))
+        results.put(direct or kind(host, error.strerror or "not a host name"))
     except (OSError, UnicodeError) as error:
-        results.put(_unresolvable_error(host, getattr(error, "strerror", None) or "not a host name"))
+        results.put(UnresolvableError(host, getattr(error, "strerror", None) or "not a host name"))
     finally:
         _lookup_slots.release()
 
@@ -91,10 +98,6 @@ def _literal_addresses(found: Sequence[tuple[object, ...]]) -> Iterator[str]:
         if isinstance(address, tuple):
             with suppress(ValueError):
                 yield _canonical(str(address[0]))
-
-
-def _unresolvable_error(host: str, reason: str, kind: type[LocalError] = LocalError) -> LocalError:
-    return kind("unresolvable", f"cannot resolve {host!r}: {reason}", "check the name and the DNS")
 
 
 def resolve_member(host: str, is_unresponsive: bool = False) -> tuple[str, ...]:

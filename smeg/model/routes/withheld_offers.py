@@ -10,8 +10,9 @@ routers in another mesh are offline.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
-from ipaddress import IPv6Network
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
 from itertools import islice
 
 import orjson
@@ -24,6 +25,7 @@ from smeg.model.membership.annex_table import Annexes, annexes_with_label
 from smeg.model.membership.members import Members
 from smeg.model.routes.advertised_routes import may_advertise
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
+from smeg.util.notation import abridged
 from smeg.util.text_decoding import short_line
 
 LABEL = "withheld"
@@ -103,6 +105,23 @@ def _parse(entries: Iterable[tuple[str, str]]) -> Withheld:
 
 def _sanitised(reason: str) -> str:
     return short_line(reason, MAX_REASON_CHARACTERS) or "it has given no reason"
+
+
+def silence_text(interfaces: Iterable[str], neighbours: Sequence[IPv4Address | IPv6Address]) -> str:
+    """The end of the reason for a subnet whose LAN is silent. This is a wire format: the annex has the addresses only
+    here, and a restarted router reads them back, also from the annex that an earlier release has published."""
+    protocol = "ARP" if neighbours[0].version == 4 else "neighbour discovery"
+    addresses = abridged([str(each) for each in neighbours])
+    return f"no answer to {protocol} on {', '.join(dict.fromkeys(interfaces))} from {addresses}"
+
+
+def read_silent_neighbours(reason: str) -> list[IPv4Address | IPv6Address]:
+    """The addresses that `silence_text` has listed. Empty for any other reason."""
+    addresses = []
+    for word in reason.split():
+        with suppress(ValueError):  # Most words are not addresses.
+            addresses.append(ip_address(word.removesuffix(",")))
+    return addresses
 
 
 def withheld_offers(members: Members, annexes: Annexes) -> dict[NodeKey, Withheld]:
