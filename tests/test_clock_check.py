@@ -7,10 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.mesh.authority import Authority
+from actors.mesh.devices.device_commands import with_device
 from actors.mesh.mesh_creation import create_mesh
 from smeg.documents.keys import node_key, wireguard_text
 from smeg.errors import LocalError
-from smeg.model.devices.device_list import with_device
 from smeg.problems.clock_check import EARLIEST_PLAUSIBLE_TIME, check_clock, utc_time
 from tests.helpers.builders import VERIFIER, WALL, secret
 

@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.mesh.devices.device_commands import with_device, without_device
 from actors.mesh.mesh_creation import create_mesh
 from scenarios.real.hosts import World
 from smeg.client.wg_quick import single_peer_config
@@ -30,8 +31,6 @@ from smeg.model.devices.device_list import (
     body,
     read_devices,
     still_valid,
-    with_device,
-    without_device,
 )
 from smeg.util.replacing import replace
 from tests.helpers.builders import QUICK, WALL

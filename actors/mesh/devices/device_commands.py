@@ -31,15 +31,16 @@ from smeg.commands import devices as commands
 from smeg.commands.devices import AddDeviceRequest, AddedDevice, AddStaticRequest, DeletedDevice, SwitchedDevice
 from smeg.documents.addresses import overlay_address, overlay_prefix
 from smeg.documents.certificates import CERTIFICATE_LIFETIME, Role
-from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.documents.keys import NodeKey, from_wireguard_text, wireguard_text
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import exported_device_address
 from smeg.model.devices import device_list
 from smeg.model.devices.details import AdminAction, DeviceDetails
-from smeg.model.devices.device_list import NEVER, Device, backup_peer_of, still_valid, with_device, without_device
+from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, NEVER, Device, backup_peer_of, still_valid
 from smeg.model.devices.numbers import address_in_file
-from smeg.problems.clock_check import utc_text
+from smeg.problems.clock_check import check_clock, utc_text
 from smeg.util.core import Message
+from smeg.util.dns_labels import LABEL as DNS_LABEL
 from smeg.util.dns_labels import label_or_text
 from smeg.util.replacing import replace
 
@@ -64,6 +65,36 @@ def _devices_to_publish(context: MeshContext) -> tuple[Device, ...]:
     if _may_lack_devices(context) and device_list.LABEL in annexes:
         return device_list.published_devices(annexes)
     return context.committer.stored.statics
+
+
+def with_device(devices: tuple[Device, ...], name: str, wireguard: str, wall: int, expires: int) -> tuple[Device, ...]:
+    """Append a device to this node's list, and drop the expired ones. Raises `LocalError`."""
+    check_clock(wall)
+    devices = still_valid(devices, wall)
+    try:
+        device = Device(name, from_wireguard_text(wireguard), expires)
+    except ValueError as error:
+        hint = "make another key" if DNS_LABEL.fullmatch(name) else "choose another name"
+        raise LocalError("bad-argument", f"cannot add the device: {error}", hint) from error
+
+    if any(each.name == name for each in devices):
+        hint = f"choose another name, or run `smeg-cli device renew {name}` or `smeg-cli device remove {name}`"
+        raise LocalError("name-taken", f"this node already has a device called {name}", hint)
+    if other := next((each for each in devices if each.wireguard == device.wireguard), None):
+        raise LocalError("key-taken", f"the device {other.name} has this key", "make another key")
+    if len(devices) >= MAX_DEVICES_PER_PEER:
+        hint = "remove one with `smeg-cli device remove`, or use another peer"
+        raise LocalError("too-many-static", f"a peer can have at most {MAX_DEVICES_PER_PEER} devices", hint)
+    return (*devices, device)
+
+
+def without_device(devices: tuple[Device, ...], name: str) -> tuple[Device, ...]:
+    others = tuple(device for device in devices if device.name != name)
+    if others == devices:
+        known = ", ".join(device.name for device in devices) or "none"
+        hint = f"devices of this node: {known}; an admin can evict those of other peers"
+        raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
+    return others
 
 
 class DeviceCommands:

@@ -153,25 +153,37 @@ def _try_apply(
     for row in result["unable"]:
         report("warning", f"{row['name']} cannot enforce rules: {row['problem']}")
 
-    is_interactive = not yes and sys.stdin.isatty() and file != "-"
-    is_at_terminal = is_interactive and sys.stderr.isatty()
-    offers_rollback = is_at_terminal and result["ends_connection"] and not arguments.get("trial")
-    if not yes:
-        confirm_risks(result, is_interactive)
-    warn_of_lockout(result)
-
-    may_ask = is_at_terminal and settings.machine_format is None
-    has_asked_about_guests = confirm_guest_access(result, may_ask, yes)
-    loses_access = any(not row["gained"] for row in result["changes"])
-    needs_consent = loses_access or (always_ask and not has_asked_about_guests)
-    has_other_question = offers_rollback or result["blocks_everything"]
-    if may_ask and needs_consent and not has_other_question:
-        output.confirm("Apply these rules?", abort=True)
-    if offers_rollback:
-        arguments = {**arguments, "trial": offer_rollback(mesh)}
+    if yes:
+        warn_of_lockout(result)
+        warn_of_guests(result)
+    else:
+        is_interactive = sys.stdin.isatty() and file != "-"
+        arguments = _confirmed(settings, arguments, result, is_interactive=is_interactive, always_ask=always_ask)
 
     applied = settings.ask(RULES_APPLY(arguments))
     return _await_and_show(settings, mesh, applied, partial(_show_applied, mesh))
+
+
+def _confirmed(
+    settings: CliSettings, request: ApplyRulesRequest, result: CheckedRules, *, is_interactive: bool, always_ask: bool
+) -> ApplyRulesRequest:
+    """Ask what --yes would skip. Returns the request, as a trial if the user wants one. Raises if the user declines."""
+    confirm_risks(result, is_interactive)
+    warn_of_lockout(result)
+    may_ask = is_interactive and can_ask(settings)
+    has_asked_about_guests = confirm_guest_access(result, may_ask, yes=False)
+
+    # Even with --json, a user at a terminal is saved from a lockout.
+    is_at_terminal = is_interactive and sys.stderr.isatty()
+    if is_at_terminal and result["ends_connection"] and not request.get("trial"):
+        return {**request, "trial": offer_rollback(request["mesh"])}
+    if not may_ask or result["blocks_everything"]:  # `confirm_risks` has asked about that.
+        return request
+
+    loses_access = any(not row["gained"] for row in result["changes"])
+    if loses_access or (always_ask and not has_asked_about_guests):
+        output.confirm("Apply these rules?", abort=True)
+    return request
 
 
 def _await_and_show(

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TypedDict, TypeVar, Unpack
 
 import click
 import msgspec
@@ -74,6 +74,25 @@ _FILE_OPTIONS = (
 )  # fmt: skip
 
 
+class _FileValues(TypedDict):
+    """What click passes for MESH, NAME and `_FILE_OPTIONS`."""
+
+    mesh: str
+    name: str
+    output: Path | None
+    qr: bool
+    exit: bool | None
+    networks: tuple[str, ...]
+    endpoint: str | None
+    mtu: int | None
+    dns: tuple[str, ...]
+    spare: str | None
+    tags: tuple[str, ...]
+    owner: str | None
+    public_key: str | None
+    expires: int | None
+
+
 def _file_options(command: _F) -> _F:
     for option in reversed(_FILE_OPTIONS):
         command = option(command)
@@ -96,7 +115,14 @@ def devices_group() -> None:
 @reach_option
 @accept_bridges_option
 @with_settings
-def add(settings: CliSettings, **options: Any) -> None:
+def add(
+    settings: CliSettings,
+    peer: str | None,
+    lasts: int | None,
+    reach: tuple[str, ...],
+    yes: bool,
+    **values: Unpack[_FileValues],
+) -> None:
     """Add a phone or computer that connects to a peer with the WireGuard app.
 
     Run this on an admin, or on a peer that the device can reach. An admin behind NAT chooses a public peer. The command
@@ -104,7 +130,7 @@ def add(settings: CliSettings, **options: Any) -> None:
 
     The device can reach members by name, shared subnets and bridged meshes. `smeg-cli device remove NAME` removes it.
     """
-    _issue_files(settings, is_renewal=False, **options)
+    _issue_files(settings, values, is_renewal=False, peer=peer, lasts=lasts, reach=reach, yes=yes)
 
 
 @devices_group.command()
@@ -113,38 +139,37 @@ def add(settings: CliSettings, **options: Any) -> None:
 @_file_options
 @click.option("--no-spare", is_flag=True, help="Remove the spare peer, and make no second file.")
 @with_settings
-def renew(settings: CliSettings, no_spare: bool, spare: str | None, **options: Any) -> None:
+def renew(settings: CliSettings, no_spare: bool, **values: Unpack[_FileValues]) -> None:
     """Create a new key and WireGuard file for a device, and revoke its old key.
 
     The device keeps its name, its IPv4 address, its expiry, and the options that you do not give again. The value
     `auto` resets --networks, --endpoint or --dns. Run this on an admin, or on the device's peer if the device has no
     tags and does not appear in the access rules.
     """
-    if no_spare and spare:
+    if no_spare and values["spare"]:
         raise click.UsageError("give either --spare or --no-spare")
     if no_spare:
-        spare = ""  # This removes the spare peer.
-    elif spare is None:
-        peer, name = locate_device(settings.ask, options["mesh"], options["name"])
-        current = peer.ask(PREPARE_DEVICE({"mesh": options["mesh"], "name": name, "renew": True}))
-        spare = current["spare_id"] or None
-    _issue_files(settings, is_renewal=True, spare=spare, **options)
+        values["spare"] = ""  # This removes the spare peer.
+    elif values["spare"] is None:
+        peer, name = locate_device(settings.ask, values["mesh"], values["name"])
+        current = peer.ask(PREPARE_DEVICE({"mesh": values["mesh"], "name": name, "renew": True}))
+        values["spare"] = current["spare_id"] or None
+    _issue_files(settings, values, is_renewal=True)
 
 
 def _issue_files(
     settings: CliSettings,
+    values: _FileValues,
     *,
     is_renewal: bool,
-    output: Path | None,
-    qr: bool,
-    public_key: str | None,
+    peer: str | None = None,
     lasts: int | None = None,
     reach: tuple[str, ...] = (),
     yes: bool = False,
-    **values: object,
 ) -> None:
     """Add or renew a device, and write or print its files. If that output fails, a new device is removed again."""
-    options = _device_options(values)
+    output, qr, public_key = values["output"], values["qr"], values["public_key"]
+    options = _device_options(values, peer)
     if reach:
         options["tags"] = with_guest_tag(options.get("tags", ()))
     has_spare = bool(options.get("spare"))
@@ -202,11 +227,12 @@ def _choose_qr(*, qr: bool, prints_files: bool, has_private_key: bool, has_spare
     return qr or (prints_files and has_private_key and sys.stdout.isatty())
 
 
-def _device_options(values: Mapping[str, object]) -> DeviceOptions:
-    """Convert click's values, which have the names of the fields. Options that were not given are dropped."""
+def _device_options(values: _FileValues, peer: str | None) -> DeviceOptions:
+    """The values that have the name of a field. Options that were not given are dropped."""
+    fields = {**values, "peer": peer}
     if values["expires"] == NEVER:
-        values = {**values, "expires": None, "never_expires": True}
-    given = {name: value for name, value in values.items() if value not in (None, ())}
+        fields |= {"expires": None, "never_expires": True}
+    given = {name: value for name, value in fields.items() if value not in (None, ())}
     return msgspec.convert(given, DeviceOptions)
 
 

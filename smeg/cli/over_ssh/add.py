@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
+from typing import TypedDict, Unpack
 
 import click
 
@@ -34,12 +35,27 @@ from smeg.client.ssh.destinations import with_default_port
 from smeg.client.ssh.settings import Setting, as_options
 from smeg.commands.invitations import AdmissionArguments
 from smeg.commands.members import RoleName
+from smeg.commands.values import MeshName
 from smeg.errors import SmegError
 from smeg.model.settings.owners import owner_tag
 
 _MAX_PARALLEL = 16
 _Results = dict[str, Mapping[str, object]]
 """The fields for --json, by host: those of `AddJob.run`, or `error`, or none for a host that was left unchanged."""
+
+
+class _MemberOptions(TypedDict):
+    """What click passes for the options that describe the new members."""
+
+    name: str | None
+    ipv4_address: str | None
+    tags: tuple[str, ...]
+    role: RoleName | None
+    prefixes: tuple[str, ...]
+    exit: bool
+    ephemeral: bool
+    lasts: int | None
+    owner: str | None
 
 
 @click.command()
@@ -55,7 +71,7 @@ _Results = dict[str, Mapping[str, object]]
               help="Peers accept connections and relay for others. With client, the new members never do.")  # fmt: skip
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A subnet that the new members may share or advertise; can be repeated.")  # fmt: skip
-@click.option("--exit", "exit_", is_flag=True, help="Allow the new members to be exit nodes.")
+@click.option("--exit", is_flag=True, help="Allow the new members to be exit nodes.")
 @click.option("--ephemeral", is_flag=True,
               help="For short-lived machines: they leave when stopped, and are hidden while offline.")  # fmt: skip
 @lasts_option
@@ -68,16 +84,8 @@ def add(
     keys: list[Setting],
     port: int | None,
     mesh: str | None,
-    name: str | None,
-    tags: tuple[str, ...],
-    role: RoleName | None,
-    prefixes: tuple[str, ...],
-    exit_: bool,
-    ephemeral: bool,
     packages: tuple[Path, ...],
-    ipv4_address: str | None = None,
-    lasts: int | None = None,
-    owner: str | None = None,
+    **options: Unpack[_MemberOptions],
 ) -> int:
     """Install smegmesh on other machines over ssh, and add them to the mesh.
 
@@ -88,64 +96,76 @@ def add(
 
     It is safe to run again, and resumes an interrupted run.
     """
-    if name is not None and len(hosts) > 1:
-        raise click.UsageError("--name is for one host")
-    if ipv4_address is not None and len(hosts) > 1:
-        raise click.UsageError("--ipv4-address is for one host")
-    if owner:
-        owner_tag(owner)  # Refuse an invalid name before anything is installed.
-
+    _check_options(options, hosts)
     destinations = {host: with_default_port(host, port) for host in hosts}
-    results: _Results = {host: {} for host in hosts}
     daemon = common.own_node(settings)
     with common.signals_as_interrupts(), closing(Builds(packages)) as builds, ExitStack() as connections:
         needs_setup = needs_up(settings, daemon, mesh)
         target_mesh = None if needs_setup else mesh_to_add_to(daemon, mesh or only_mesh(daemon))
 
-        new_machines = {}
-        for host, destination in destinations.items():
-            try:
-                new_machines[host] = _prepare(builds, host, destination, connections, ssh_keys=keys)
-            except SmegError as error:
-                results[host] = _report_failure(host, error)
-
-        all_prepared = new_machines.keys() == destinations.keys()
-        if all_prepared:
-            if target_mesh is None:
-                bring_up(settings, mesh)
-                target_mesh = mesh_to_add_to(daemon, mesh or only_mesh(daemon))
-            admission = AdmissionArguments(
-                mesh=target_mesh["id"], tags=list(tags), prefixes=list(prefixes), exit=exit_, ephemeral=ephemeral
-            )
-            _add_optional_arguments(admission, role, lasts, owner)
-            request = AddRequest(daemon, target_mesh, admission, name, ipv4_address)
-
-            jobs = {host: AddJob(request, machine) for host, machine in new_machines.items()}
-            results |= _run_all(request, jobs)
-            added_names = [str(fields["name"]) for fields in results.values() if "name" in fields]
-            _await_names(request, added_names)
-        else:
+        machines, failures = _prepare_all(builds, destinations, connections, keys)
+        if failures:
             report("note", "no machine was changed")
+            return _conclude(settings, target_mesh, {host: failures.get(host, {}) for host in hosts}, changed=False)
 
+        if target_mesh is None:
+            bring_up(settings, mesh)
+            target_mesh = mesh_to_add_to(daemon, mesh or only_mesh(daemon))
+        admission = _admission(target_mesh, options)
+        request = AddRequest(daemon, target_mesh, admission, options["name"], options["ipv4_address"])
+        results = _run_all(request, {host: AddJob(request, machine) for host, machine in machines.items()})
+        _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
+    return _conclude(settings, target_mesh, results, changed=needs_setup)
+
+
+def _check_options(options: _MemberOptions, hosts: tuple[str, ...]) -> None:
+    if options["name"] is not None and len(hosts) > 1:
+        raise click.UsageError("--name is for one host")
+    if options["ipv4_address"] is not None and len(hosts) > 1:
+        raise click.UsageError("--ipv4-address is for one host")
+    if owner := options["owner"]:
+        owner_tag(owner)  # Refuse an invalid name before anything is installed.
+
+
+def _admission(mesh: MeshName, options: _MemberOptions) -> AdmissionArguments:
+    admission = AdmissionArguments(
+        mesh=mesh["id"],
+        tags=list(options["tags"]),
+        prefixes=list(options["prefixes"]),
+        exit=options["exit"],
+        ephemeral=options["ephemeral"],
+    )
+    if role := options["role"]:
+        admission["role"] = role
+    if lasts := options["lasts"]:
+        admission["lasts"] = lasts
+        warn_of_default_role()
+    if owner := options["owner"]:
+        admission["owner"] = owner
+    return admission
+
+
+def _conclude(settings: CliSettings, mesh: MeshName | None, results: _Results, *, changed: bool) -> int:
+    """Write the result for --json, and return the exit status. `changed` is about this machine."""
     if settings.machine_format is not None:
         rows = [{"host": host, "changed": False, **fields} for host, fields in results.items()]
-        changed_this_machine = needs_setup and all_prepared
-        changed = changed_this_machine or any(row["changed"] for row in rows)
-        settings.write({"mesh": target_mesh, "hosts": rows, "changed": changed})
+        settings.write({"mesh": mesh, "hosts": rows, "changed": changed or any(row["changed"] for row in rows)})
     has_failed = any("error" in fields for fields in results.values())
     return FAILED if has_failed else 0
 
 
-def _add_optional_arguments(
-    admission: AdmissionArguments, role: RoleName | None, lasts: int | None, owner: str | None
-) -> None:
-    if role is not None:
-        admission["role"] = role
-    if lasts:
-        admission["lasts"] = lasts
-        warn_of_default_role()
-    if owner:
-        admission["owner"] = owner
+def _prepare_all(
+    builds: Builds, destinations: Mapping[str, str], stack: ExitStack, ssh_keys: list[Setting]
+) -> tuple[dict[str, NewMachine], _Results]:
+    """The machines that have passed the preflight checks, and the errors of the others."""
+    machines = {}
+    failures: _Results = {}
+    for host, destination in destinations.items():
+        try:
+            machines[host] = _prepare(builds, host, destination, stack, ssh_keys)
+        except SmegError as error:
+            failures[host] = _report_failure(host, error)
+    return machines, failures
 
 
 def _prepare(builds: Builds, host: str, destination: str, stack: ExitStack, ssh_keys: list[Setting]) -> NewMachine:
@@ -157,7 +177,7 @@ def _prepare(builds: Builds, host: str, destination: str, stack: ExitStack, ssh_
 
 
 def _run_all(request: AddRequest, jobs: Mapping[str, AddJob]) -> _Results:
-    results: _Results = {}
+    results: _Results = {host: {} for host in jobs}  # In the order of the command line.
     with ThreadPoolExecutor(_MAX_PARALLEL) as pool:
         try:
             host_by_future = {pool.submit(job.run): host for host, job in jobs.items()}
