@@ -1,4 +1,4 @@
-"""Runs the Notify actor only on a node that sends alerts, and passes the `notify` commands to it."""
+"""Runs the Alerts actor only on a node that sends alerts, and passes the `notify` commands to it."""
 
 from __future__ import annotations
 

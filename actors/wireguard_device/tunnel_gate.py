@@ -1,6 +1,6 @@
 """Removes from the desired state of an interface the tunnels that would bypass the access rules (ACL).
 
-The Rules actor says what the loaded table allows (`TunnelsAllowed`). A guest waits until that message names her. She
+The ACL actor says what the loaded table allows (`TunnelsAllowed`). A guest waits until that message names her. She
 arrives together with the members, so no plan can have her tunnel before the gate knows that she is a guest.
 
 While she waits, all her prefixes belong to the blackhole peer. Without her own peer, her packets could still come

@@ -8,7 +8,7 @@ from smeg.acl.targets import Target, Targets
 
 
 class DryRunRulesTable:
-    """A fake of the nftables table from `rules_filter.py`. It takes `interface` only because the real one does."""
+    """A fake of the nftables table from `nft_table.py`. It takes `interface` only because the real one does."""
 
     def __init__(self, interface: str) -> None:
         self._exists = False

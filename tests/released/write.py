@@ -1,6 +1,7 @@
 """Records the interfaces of a release and the files that it leaves on disk, in `release-N.json.xz`.
 
-Run it as root with the code of that release, whose commit is in `kept.py`:
+A release is recorded by its own copy of this folder, because the imports here follow today's tree. So check out the
+release's commit, which `kept.py` names, extend that copy by what the release newly stores, and run as root:
 
     .venv/bin/python -m tests.released.write N
 

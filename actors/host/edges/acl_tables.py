@@ -1,4 +1,4 @@
-"""Loads each mesh's access rules (ACL), which the Rules actor has compiled (`FilterWanted`), and reports the result."""
+"""Loads each mesh's access rules (ACL), which the ACL actor has compiled (`FilterWanted`), and reports the result."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class AclTables:
     def load(self, check_all: bool) -> list[Message]:
         """Load the tables that have changed. `check_all`: also restore the others if the kernel's differ.
 
-        After a failure, `FilterLoaded` has the error and the `fallback` that is in effect instead. The Rules actor
+        After a failure, `FilterLoaded` has the error and the `fallback` that is in effect instead. The ACL actor
         then decides which tunnels are allowed."""
         out: list[Message] = []
         meshes = self.wanted.keys() if check_all else self._changed_meshes
