@@ -3,12 +3,16 @@ network."""
 
 from __future__ import annotations
 
+import gc
 import struct
+from collections import deque
 from random import Random
+from types import FunctionType
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from immutables import Map
 
 from actors.heartbeat.anti_entropy import EMPTY_ROOT
 from actors.heartbeat.core import Heartbeat
@@ -376,32 +380,41 @@ def test_nobody_is_pruned_while_many_join_at_once() -> None:
     assert bench.thought_dead == {}
 
 
-def remembered(thing: object) -> int:
-    """The number of entries in the tables of a core and of its parts."""
-    found = 0
-    for value in vars(thing).values():
-        if isinstance(value, dict | list | set):
-            found += len(value)
-        elif type(value).__name__ in ("RollCall", "MemberStates", "FailureDetector", "Isolation", "Probes"):
-            found += remembered(value)
-    return found
+def entries_in(core: Heartbeat) -> int:
+    """The number of entries in all collections that the core can reach, however deep they lie."""
+    entries = 0
+    seen: set[int] = set()
+    unvisited: list[object] = [core]
+    while unvisited:
+        thing = unvisited.pop()
+        # Classes and functions lead to their modules, and so to the whole program.
+        if id(thing) in seen or isinstance(thing, type | FunctionType):
+            continue
+        seen.add(id(thing))
+        if isinstance(thing, dict | list | set | frozenset | tuple | deque | Map):
+            entries += len(thing)
+        unvisited += gc.get_referents(thing)
+    return entries
 
 
 @pytest.mark.slow
 def test_members_that_came_and_went_leave_nothing_behind() -> None:
     node = OneCore(SECOND, detection=DetectionConfig(HB))
+    # A table by key would not grow if the same member came each time.
+    visitors = [(key, member) for key, member in members(66).items() if key not in EVERYBODY]
     sizes = []
-    for epoch in range(1, 30):
-        node.receive(refresh(epoch, {epoch: EVERYBODY}), THIRD)
-        gone = StateUpdate(THIRD, epoch, epoch, MemberState.DEAD)
+    for epoch, (visitor, member) in enumerate(visitors, start=1):
+        present = {**EVERYBODY, visitor: member}
+        node.deliver(changed(present))
+        node.receive(refresh(epoch, {epoch: present}, present), visitor)
+        gone = StateUpdate(visitor, epoch, epoch, MemberState.DEAD)
         node.receive(pack(PayloadKind.STATE_UPDATES, [gone.raw]), LAST)
-        node.receive(pack(PayloadKind.SUSPECT, [THIRD, b"\x02"]), LAST)
-        node.receive(HeartbeatMessage(epoch, bytes(8), 1, 0.0).pack(PayloadKind.BEAT.value), THIRD)
+        node.receive(pack(PayloadKind.SUSPECT, [visitor, b"\x02"]), LAST)
+        node.receive(HeartbeatMessage(epoch, bytes(8), 1, 0.0).pack(PayloadKind.BEAT.value), visitor)
         node.pass_time(HB / 2)
-        node.deliver(changed(only(*all_but(THIRD))))
-        node.receive(pack(PayloadKind.PING, []), THIRD)
-        node.receive(HeartbeatMessage(0, bytes(8), 1, 0.0).pack(PayloadKind.BEAT.value), THIRD)
-        node.pass_time(HB / 2)
-        sizes.append(remembered(node.core))
         node.deliver(changed(EVERYBODY))
-    assert max(sizes[10:]) <= max(sizes[:10])
+        node.receive(pack(PayloadKind.PING, []), visitor)
+        node.receive(HeartbeatMessage(0, bytes(8), 1, 0.0).pack(PayloadKind.BEAT.value), visitor)
+        node.pass_time(HB / 2)
+        sizes.append(entries_in(node.core))
+    assert max(sizes[30:]) <= max(sizes[:30]), "bounded histories are full after 30 epochs"
