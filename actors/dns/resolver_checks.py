@@ -12,6 +12,7 @@ from msgspec import Struct
 
 from smeg.dns.zone_meshes import CHECK_LABEL_PREFIX
 from smeg.messages import CheckResult
+from smeg.util.backoff import exponential_wait
 from smeg.util.domains import MAX_LENGTH, closest
 
 FIRST_RETRY = 4.0
@@ -24,8 +25,6 @@ TIMEOUT_THRESHOLD = 3
 RANDOM_BYTES = 3
 """The length of the random suffix of a test label, which is written in hexadecimal."""
 _MAX_DOMAIN_LENGTH = MAX_LENGTH - len(f"{CHECK_LABEL_PREFIX}.") - 2 * RANDOM_BYTES
-_MAX_EXPONENT = 20
-"""The wait has reached `LONGEST_RETRY` by then."""
 
 
 class _DomainState(Struct):
@@ -69,8 +68,7 @@ class ResolverChecks:
             self.results[domain] = result
             return
 
-        wait = _backoff(factor=4, attempts=state.failures)
-        state.due_at = now + min(wait, LONGEST_RETRY)
+        state.due_at = now + exponential_wait(FIRST_RETRY, LONGEST_RETRY, state.failures, factor=4)
         state.failures += 1
         state.failed_at = now
 
@@ -88,16 +86,10 @@ class ResolverChecks:
             return
 
         state = self._domains[domain]
-        earlier = state.failed_at + _backoff(factor=2, attempts=state.early_lookups)
+        earlier = state.failed_at + exponential_wait(FIRST_RETRY, LONGEST_RETRY, state.early_lookups)
         if state.due_at is not None and earlier < state.due_at:
             state.due_at = earlier
             state.early_lookups += 1
-
-
-def _backoff(factor: float, attempts: int) -> float:
-    """Seconds to wait: `FIRST_RETRY`, multiplied by `factor` for each earlier attempt."""
-    exponent = min(attempts, _MAX_EXPONENT)
-    return FIRST_RETRY * factor**exponent
 
 
 def hosts_file_failure(sources: Collection[str]) -> CheckResult:

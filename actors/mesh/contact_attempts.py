@@ -5,11 +5,13 @@ have bootstrap addresses without a key (`via`), at which further contacts are di
 from __future__ import annotations
 
 from collections.abc import Mapping
+from math import inf
 
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.tokens import Contact, Token
 from smeg.errors import Problem
+from smeg.util.backoff import Backoff
 from smeg.util.schedule import Schedule
 from smeg.wire.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 
@@ -26,6 +28,11 @@ MAX_JOIN_SECONDS = 50.0
 UNANSWERED = "connected, but the request to join got no answer"
 
 
+def _retransmission_backoff(first: float) -> Backoff:
+    """On a slow link, even the first interval may exceed `CONTACT_TIMEOUT`."""
+    return Backoff(first=first, longest=max(first, CONTACT_TIMEOUT), reset_after=inf)
+
+
 class ContactAttempts:
     """Asks one contact at a time, round-robin. It is `exhausted` when the time is up, or all endpoints have failed."""
 
@@ -36,7 +43,7 @@ class ContactAttempts:
         """The CURVE keys of the contacts that were found at the token's bootstrap addresses."""
         self._index = 0
         self._send_at = now
-        self._repeat_interval = RETRANSMIT_AFTER
+        self._retransmissions = _retransmission_backoff(RETRANSMIT_AFTER)
         self._next_contact_at = now + CONTACT_TIMEOUT
         self._give_up_at = now + JOIN_GIVE_UP_AFTER
         self._give_up_limit = now + MAX_JOIN_SECONDS
@@ -85,9 +92,7 @@ class ContactAttempts:
             self._time_out_contact(now)
         if not schedule.is_due(self._send_at):
             return False
-        self._send_at = now + self._repeat_interval
-        if self._repeat_interval < CONTACT_TIMEOUT:  # A slow link may have set a longer one.
-            self._repeat_interval = min(2 * self._repeat_interval, CONTACT_TIMEOUT)
+        self._send_at = now + self._retransmissions.failed(now)
         return True
 
     def _time_out_contact(self, now: float) -> None:
@@ -114,7 +119,7 @@ class ContactAttempts:
 
     def link_accepted(self, message: m.LinkAccepted, now: float) -> None:
         """Adapt the timeouts to the round-trip time of the connection."""
-        self._repeat_interval = max(RETRANSMIT_AFTER, message.rtt.time_for(2))
+        self._retransmissions = _retransmission_backoff(max(RETRANSMIT_AFTER, message.rtt.time_for(2)))
         self._next_contact_at = max(self._next_contact_at, now + message.rtt.time_for(ROUND_TRIPS))
         self._postpone_giving_up()
 

@@ -18,7 +18,6 @@ from collections.abc import Container, Iterable, Mapping
 from msgspec import Struct
 
 from actors.paths.context import PathContext, candidate_endpoints
-from actors.paths.member_backoffs import MemberBackoffs
 from actors.paths.message_router import MessageRouter
 from actors.paths.negotiation import Event, State
 from actors.paths.path_messages import Kind, PathMessage
@@ -29,6 +28,7 @@ from smeg.messages import TunnelSuspected
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.path_state import AgreedPath, Agreement
 from smeg.paths.relays import ClientRelays
+from smeg.util.backoff import Backoffs
 from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
@@ -71,7 +71,7 @@ class DirectPaths:
         self._context = context
         self._router = router
         self._paths: dict[NodeKey, DirectPath] = {}
-        self._backoffs = MemberBackoffs(PAUSE, LONGEST_PAUSE)
+        self._backoffs = Backoffs[NodeKey](PAUSE, LONGEST_PAUSE)
         self._used_since: dict[NodeKey, float] = {}
         """Since when packets have been exchanged with each member that has not been asked yet."""
         self._settled_at: dict[NodeKey, float] = {}

@@ -8,11 +8,11 @@ forwards it tests its tunnel to the next hop (in `core.py`), and the ends of a f
 from __future__ import annotations
 
 from actors.paths.context import PathContext
-from actors.paths.member_backoffs import MemberBackoffs
 from actors.paths.message_router import MessageRouter
 from actors.paths.path_messages import Kind, PathMessage
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
+from smeg.util.backoff import Backoffs
 from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
@@ -32,7 +32,7 @@ class SilentMembers:
         self._context = context
         self._router = router
         self._notified: set[NodeKey] = set()
-        self._repeats = MemberBackoffs(FIRST_PAUSE, LONGEST_PAUSE)
+        self._repeats = Backoffs[NodeKey](FIRST_PAUSE, LONGEST_PAUSE)
         self._next_restart_at: dict[NodeKey, float] = {}
 
     def _silent_members(self) -> set[NodeKey]:

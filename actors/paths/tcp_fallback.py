@@ -18,12 +18,12 @@ from random import Random
 from msgspec import Struct
 
 from actors.paths.context import PathContext
-from actors.paths.member_backoffs import MemberBackoffs
 from actors.paths.message_router import MessageRouter
 from actors.paths.negotiation import Event, State
 from actors.paths.path_messages import Kind, PathMessage
 from smeg.documents.keys import NodeKey
 from smeg.model.tunnels.path_state import NO_AGREEMENT, Agreement
+from smeg.util.backoff import Backoffs
 from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
@@ -67,7 +67,7 @@ class TcpFallback:
         self._round_ends_at = 0.0
         """When the current round of requests times out, and the next may begin."""
         self._delays: dict[NodeKey, float] = {}
-        self._backoffs = MemberBackoffs(PAUSE, LONGEST_PAUSE)
+        self._backoffs = Backoffs[NodeKey](PAUSE, LONGEST_PAUSE)
 
     @property
     def _initiated(self) -> list[NodeKey]:

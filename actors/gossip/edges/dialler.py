@@ -26,6 +26,7 @@ from actors.gossip.edges.targets import Attempt, Target, canonical_endpoint
 from smeg.documents.endpoints import Endpoint, is_host_name, is_private
 from smeg.edges.system.sockets import parse_address
 from smeg.model.tunnels.round_trip import RoundTrip
+from smeg.util.backoff import exponential_wait
 from smeg.util.schedule import Schedule
 
 
@@ -305,7 +306,7 @@ class Dialler:
         wait = self._limits.min_backoff
         if failures_in_round == 0:
             max_wait = self._limits.max_backoff_if_accepted if target.was_accepted else self._limits.max_backoff
-            wait = min(max_wait, wait * 2.0 ** min(rounds, 32))
+            wait = exponential_wait(wait, max_wait, rounds)
             target.was_accepted = False
         target.retry_at = now + self._jittered(wait)
 

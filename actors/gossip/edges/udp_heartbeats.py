@@ -21,6 +21,7 @@ from __future__ import annotations
 import os
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable
+from math import inf
 
 from msgspec import Struct, field
 
@@ -39,6 +40,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy
 from smeg.errors import RemoteError
 from smeg.messages import Channel
+from smeg.util.backoff import Backoff
 from smeg.wire.heartbeat import HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.wire.payloads import PayloadKind, expect, pack
 
@@ -81,9 +83,8 @@ class _Inbound(Struct):
 
     curve: bytes
     key: bytes
-    offered_at: float
-    backoff: float
-    """Seconds until the next offer."""
+    next_offer_at: float
+    backoff: Backoff
     highest_counter: int = 0
     body: bytes = b""
     """The body of the newest datagram, needed to verify a brief one."""
@@ -159,20 +160,20 @@ class HeartbeatChannel:
         `bind_to` is this daemon's gossip address and port."""
         old_key_id = self._key_ids.get(curve, b"")
         previous = self._inbound.get(old_key_id)
-        if previous is not None and now < previous.offered_at + previous.backoff:
+        if previous is not None and now < previous.next_offer_at:
             return []
         # Bind only now: a WireGuard interface may want this UDP port, and by now the interfaces have their ports.
         if not self._sockets.listen(bind_to):
             return []
 
-        backoff = OFFER_FIRST_WAIT
+        backoff = Backoff(first=OFFER_FIRST_WAIT, longest=OFFER_MAX_WAIT, reset_after=inf)
         if previous is not None:
             del self._inbound[old_key_id]
             if not previous.highest_counter:  # No datagram has arrived since the last offer.
-                backoff = min(OFFER_MAX_WAIT, 2 * previous.backoff)
+                backoff = previous.backoff
 
         key_id = self._entropy(KEY_ID_BYTES)
-        inbound = _Inbound(curve, self._entropy(MAC_KEY_BYTES), now, backoff)
+        inbound = _Inbound(curve, self._entropy(MAC_KEY_BYTES), now + backoff.failed(now), backoff)
         self._inbound[key_id] = inbound
         self._key_ids[curve] = key_id
         if len(self._inbound) > MAX_SENDERS:

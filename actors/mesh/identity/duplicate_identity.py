@@ -27,6 +27,7 @@ from smeg.documents.keys import x25519_public
 from smeg.documents.tokens import Contact
 from smeg.errors import RemoteError
 from smeg.model.membership.startup import Keys
+from smeg.util.backoff import exponential_wait
 from smeg.util.core import Message
 from smeg.util.rate_limits import TokenBuckets
 from smeg.util.replacing import replace
@@ -57,13 +58,18 @@ class _MeshState(Struct):
     inputs: m.DuplicateCheckContacts
     """The reflectors (`contacts`), and this node's restore time (`restored`) and record sequence number (`counter`)."""
     last_sent_at: float = -MIN_CHALLENGE_INTERVAL
-    interval: float = MIN_CHALLENGE_INTERVAL
+    challenges: int = 0
+    """How many were sent since `reset_backoff`."""
     missing_echoes: int = REQUIRED_ECHOES
     duplicate_counter: int = 0
     """The highest record sequence number that a duplicate has reported."""
 
+    @property
+    def interval(self) -> float:
+        return exponential_wait(MIN_CHALLENGE_INTERVAL, MAX_CHALLENGE_INTERVAL, self.challenges)
+
     def reset_backoff(self) -> None:
-        self.interval = MIN_CHALLENGE_INTERVAL
+        self.challenges = 0
         self.missing_echoes = REQUIRED_ECHOES
 
 
@@ -216,7 +222,7 @@ class DuplicateDetector:
 
     def _send_challenge(self, state: _MeshState, now: float) -> list[Message]:
         state.last_sent_at = now
-        state.interval = min(2 * state.interval, MAX_CHALLENGE_INTERVAL)
+        state.challenges += 1
         self._sent = {key: each for key, each in self._sent.items() if now - each.sent_at < NONCE_LIFETIME}
         nonce = self._random.randbytes(RANDOM_BYTES)
         self._sent[nonce] = _SentChallenge(now)

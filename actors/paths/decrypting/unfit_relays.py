@@ -7,6 +7,8 @@ does not help, this peer looks for another third peer (a *detour*).
 
 from __future__ import annotations
 
+from math import inf
+
 from msgspec import Struct
 
 from actors.paths.context import PathContext
@@ -14,6 +16,7 @@ from actors.paths.detours import Detours
 from actors.paths.message_router import MessageRouter
 from actors.paths.path_messages import Kind, PathMessage
 from smeg.documents.keys import NodeKey
+from smeg.util.backoff import Backoff
 from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
@@ -28,6 +31,7 @@ LONGEST_PAUSE = AVOID_FOR
 class _LastRequest(Struct):
     at: float
     pause: float
+    backoff: Backoff
 
 
 class UnfitRelays:
@@ -63,15 +67,16 @@ class UnfitRelays:
             return []
 
         self._last_requests = {key: last for key, last in self._last_requests.items() if now < last.at + LONGEST_PAUSE}
-        pause = PAUSE
         last = self._last_requests.get(client)
-        if last is not None:
+        if last is None:
+            backoff = Backoff(first=PAUSE, longest=LONGEST_PAUSE, reset_after=inf)
+        else:
             if now < last.at + last.pause:
                 return []
             self._detours.abandon_relay(relay, now)
-            pause = min(LONGEST_PAUSE, 2 * last.pause)
+            backoff = last.backoff
 
-        self._last_requests[client] = _LastRequest(now, pause)
+        self._last_requests[client] = _LastRequest(now, backoff.failed(now), backoff)
         return self._router.send_via_relays(self._router.new_message(Kind.AVOID, client))
 
     def handle_request(self, message: PathMessage, now: float) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Mapping
 from math import inf
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from actors.wireguard_device.diagnosis.steps import (
     INDEX_BYTES,
@@ -22,6 +22,7 @@ from actors.wireguard_device.diagnosis.steps import (
 from smeg.documents.keys import Entropy, NodeKey
 from smeg.model.tunnels.path_state import Diagnosis
 from smeg.paths.initiation import ENTROPY_BYTES, is_response_to
+from smeg.util.backoff import Backoff
 from smeg.util.rate_limits import TokenBucket
 
 FIRST_TEST_AFTER = 3.0
@@ -50,6 +51,7 @@ class _Trouble(Struct):
     is_stuck: bool
     pause_began_at: float
     pause: float = FIRST_TEST_AFTER
+    backoff: Backoff = field(default_factory=lambda: Backoff(first=FIRST_PAUSE, longest=LONGEST_PAUSE, reset_after=inf))
 
     @property
     def test_at(self) -> float:
@@ -181,7 +183,7 @@ class Initiator:
 
             trouble = self._troubles[key]
             trouble.pause_began_at = now
-            trouble.pause = min(max(FIRST_PAUSE, 2 * trouble.pause), LONGEST_PAUSE)
+            trouble.pause = trouble.backoff.failed(now)
 
             entropy = self._entropy(ENTROPY_BYTES)
             test = HandshakeTest(key, entropy, trouble.since, self._timeout(key, now))

@@ -11,6 +11,7 @@ from math import inf
 from statistics import median
 
 from smeg.documents.keys import NodeKey
+from smeg.util.backoff import Backoff
 from smeg.util.schedule import Schedule
 
 PEERS_PER_ROUND = 16
@@ -48,8 +49,8 @@ class PeerLatencies:
         self._sent: dict[bytes, tuple[NodeKey, float]] = {}
         """The peer and the sending time of each unanswered probe, by the expected reply."""
         self._probes_left = 0
-        self._retry = FIRST_RETRY
-        """Seconds until a peer without a result is measured again."""
+        self._retries = Backoff(first=FIRST_RETRY, longest=REPEAT_AFTER, reset_after=inf)
+        """The wait until a peer without a result is measured again."""
         self._bucket_full_at = -inf
         self._repeat_at = -inf
         """The end of the `REPEAT_PAUSE`."""
@@ -127,9 +128,9 @@ class PeerLatencies:
             self._repeat_at = now + REPEAT_PAUSE
 
         for peer in self._samples:
-            pause = REPEAT_AFTER if peer in self.rtts else self._retry
+            pause = REPEAT_AFTER if peer in self.rtts else self._retries.next_wait
             self._due_at[peer] = now + pause
         if len(measured) < len(self._samples):
-            self._retry = min(2 * self._retry, REPEAT_AFTER)
+            self._retries.failed(now)
         self._samples = {}
         self._sent = {}

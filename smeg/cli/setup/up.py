@@ -56,6 +56,7 @@ from smeg.errors import LocalError
 from smeg.problems.kind import ProblemKind
 from smeg.problems.names import NAME_SHARED
 from smeg.problems.routes import SUBNET_IN_TWO_MESHES
+from smeg.util.backoff import Backoff
 from smeg.util.dns_labels import label_or_text
 from smeg.util.public_addresses import is_public
 
@@ -278,7 +279,7 @@ def _ping_members(
     """Ping some members. Returns those that reply and those that do not, as names by address. With `others_exist`,
     an empty member list means that the daemon has not synced yet, so polling continues."""
     reached: dict[str, str] = {}
-    timeout = _FIRST_PING_TIMEOUT
+    timeouts = Backoff(first=_FIRST_PING_TIMEOUT, longest=_MAX_PING_TIMEOUT, reset_after=math.inf)
     others_deadline = math.inf
     seconds = _FIRST_REPLY_TIMEOUT if deadline is None else max(deadline - time.monotonic(), _OTHERS_TIMEOUT)
 
@@ -288,9 +289,9 @@ def _ping_members(
             return {}, {}
 
         to_ping = {address: address for address in others if address not in reached}
-        replied = ping_all(to_ping, timeout, ask=settings.ask)
+        replied = ping_all(to_ping, timeouts.next_wait, ask=settings.ask)
         reached |= {address: others[address] for address in replied}
-        timeout = min(2 * timeout, _MAX_PING_TIMEOUT)
+        timeouts.failed(time.monotonic())
         if reached:
             # The paths to the other members may take longer to set up.
             others_deadline = min(others_deadline, time.monotonic() + _OTHERS_TIMEOUT)
