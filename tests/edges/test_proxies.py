@@ -62,7 +62,21 @@ def test_no_proxy_takes_domains_and_networks():
 def test_a_plain_request_loses_only_the_headers_for_the_proxy():
     request, rest = request_in(b"PUT http://t/a?%20\xc3\xa9 HTTP/1.1\r\nProxy-Authorization: x\r\nHost: t\r\n\r\nbody")
     assert (str(request.to), rest) == ("t:80", b"body")
-    assert request.prefix == b"PUT /a?%20%C3%A9 HTTP/1.1\r\nHost: t\r\nConnection: close\r\n\r\n"
+    assert request.head_for_server() == b"PUT /a?%20%C3%A9 HTTP/1.1\r\nHost: t\r\nConnection: close\r\n\r\n"
+
+
+def test_a_plain_request_keeps_its_version():
+    request, _ = request_in(b"GET http://t HTTP/1.0\n\n")
+    assert request.head_for_server() == b"GET / HTTP/1.0\r\nConnection: close\r\n\r\n"
+
+
+def test_a_tunnel_needs_no_host_header_and_keeps_the_bytes_after_its_request():
+    request, rest = request_in(b"CONNECT t:22 HTTP/1.1\r\n\r\nSSH-2.0")
+    assert (str(request.to), rest) == ("t:22", b"SSH-2.0")
+
+
+def test_a_request_with_two_lengths_is_refused():
+    assert request_in(b"PUT http://t/ HTTP/1.0\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n")[0] is None
 
 
 @pytest.mark.parametrize("scheme", ["https", "HTTPS", "wss", "ftp"])

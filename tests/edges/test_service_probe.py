@@ -75,6 +75,8 @@ def test_the_request_names_the_service_and_a_silent_server_does_not_block(server
     [
         ([b"HTTP/1.1 200 OK\r\n\r\nfine"], ""),
         ([b"HTTP/1.0 302 Found\r\nLocation: /login\r\n\r\n"], ""),
+        ([b"HTTP/1.0 200 OK\n"], ""),
+        ([b"HTTP/1.1 100 Continue\r\n\r\n"], "got an answer without an HTTP status"),
         ([b"HT", b"TP/1.1 20", b"4\r\n\r\n"], ""),
         ([b"HTTP/1.1 400 Bad Request\r\n\r\n"], "got the HTTP status 400"),
         ([b"HTTP/1.1 103 Early Hints\r\n\r\n", b"HTTP/1.1 503 Busy\r\n\r\n"], "got the HTTP status 503"),

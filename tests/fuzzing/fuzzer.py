@@ -13,7 +13,7 @@ import atheris
 
 def main() -> None:
     name, inputs, *options = sys.argv[1:]
-    with atheris.instrument_imports(include=["smeg", "actors", "dns"]):
+    with atheris.instrument_imports(include=["smeg", "actors", "dns", "h11"]):
         from tests.fuzzing.targets import TARGETS
     target = TARGETS[name]()
     if Path(inputs).is_dir():

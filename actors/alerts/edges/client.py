@@ -12,10 +12,12 @@ import ssl
 import time
 from base64 import b64encode
 from email.utils import mktime_tz, parsedate_tz
+from functools import partial
 from http import HTTPStatus
 
 from actors.alerts.edges.connecting import connect_to_webhook
 from smeg import __version__
+from smeg.edges.system.http_messages import HttpRequest, header_value, receive_by, send_by
 from smeg.edges.system.trust_store import ca_bundle
 from smeg.edges.underlay.http_proxy import HttpProxy
 from smeg.errors import LocalError
@@ -25,10 +27,6 @@ from smeg.model.alerts.webhook import Attempt, BodyFormat, WebhookUrl
 EXCHANGE_SECONDS = 10.0
 """For the TLS handshake, and again for the request with its response."""
 MAX_RETRY_AFTER_SECONDS = 24 * 3600.0
-MAX_HEAD_BYTES = 64 * 1024
-_STATUS_LINE = re.compile(rb"HTTP/1\.\d +([1-9]\d\d)\b")
-_END_OF_HEAD = re.compile(rb"\r?\n\r?\n")
-_RETRY_AFTER = re.compile(rb"^retry-after:(.*)", re.IGNORECASE | re.MULTILINE)
 _PHRASES = {status.value: status.phrase for status in HTTPStatus}
 
 
@@ -43,8 +41,8 @@ def reach(url: WebhookUrl, proxy: HttpProxy | None = None) -> Attempt:
 
 def post(url: WebhookUrl, body_format: BodyFormat, alert: Alert, proxy: HttpProxy | None = None) -> Attempt:
     """Any 2xx status is a success."""
-    request = _request(url, CONTENT_TYPES[body_format], alert_body(alert, body_format))
     try:
+        request = _request(url, CONTENT_TYPES[body_format], alert_body(alert, body_format))
         connection = _open(url, proxy)
     except (OSError, LocalError) as error:
         return _not_connected(url, error)
@@ -52,15 +50,16 @@ def post(url: WebhookUrl, body_format: BodyFormat, alert: Alert, proxy: HttpProx
     with connection:
         deadline = time.monotonic() + EXCHANGE_SECONDS
         try:
-            _send(connection, request, deadline)
-            status, head = _read_response(connection, deadline)
+            send_by(connection, request.data, deadline)
+            response = request.read_response(partial(receive_by, connection, deadline))
         except OSError as error:
             return Attempt(f"no answer from {url.host}: {_reason(error)}")
 
+    status = response.status_code
     if status // 100 == 2:
         return Attempt(status=status)
     described = f"{status} {_PHRASES.get(status, '')}".strip()
-    return Attempt(f"{url.host} answered {described}", status, _retry_after(head))
+    return Attempt(f"{url.host} answered {described}", status, _retry_after(header_value(response, "Retry-After")))
 
 
 def _open(url: WebhookUrl, proxy: HttpProxy | None) -> socket.socket:
@@ -81,66 +80,21 @@ def _tls_context() -> ssl.SSLContext:
         raise LocalError("no-ca-certificates", f"cannot load the CA certificates {path}: {_reason(error)}") from error
 
 
-def _request(url: WebhookUrl, content_type: str, body: bytes) -> bytes:
-    lines = [
-        f"POST {url.target} HTTP/1.1",
-        f"Host: {url.host}",
-        f"User-Agent: smegmesh/{__version__}",
-        f"Content-Type: {content_type}",
-        f"Content-Length: {len(body)}",
-        "Connection: close",
-    ]
+def _request(url: WebhookUrl, content_type: str, body: bytes) -> HttpRequest:
+    headers = {
+        "Host": url.host,
+        "User-Agent": f"smegmesh/{__version__}",
+        "Content-Type": content_type,
+        "Content-Length": str(len(body)),
+        "Connection": "close",
+    }
     if url.login:
-        lines.append(f"Authorization: Basic {b64encode(url.login).decode()}")
-    return "\r\n".join(lines).encode() + b"\r\n\r\n" + body
+        headers["Authorization"] = f"Basic {b64encode(url.login).decode()}"
+    return HttpRequest("POST", url.target, headers, body)
 
 
-def _send(connection: socket.socket, data: bytes, deadline: float) -> None:
-    while data:
-        _limit_wait(connection, deadline)
-        sent = connection.send(data)
-        data = data[sent:]
-
-
-def _read_response(connection: socket.socket, deadline: float) -> tuple[int, bytes]:
-    """The status and the head of the final response, which follows those with 1xx. Raises `OSError`."""
-    received = b""
-    while True:
-        head, received = _read_head(connection, received, deadline)
-        status_line = _STATUS_LINE.match(head)
-        if status_line is None:
-            raise OSError("its response is not HTTP")
-        status = int(status_line[1])
-        if status >= HTTPStatus.OK:
-            return status, head
-
-
-def _read_head(connection: socket.socket, received: bytes, deadline: float) -> tuple[bytes, bytes]:
-    """The next head, and the bytes that came after it."""
-    while (end := _END_OF_HEAD.search(received)) is None:
-        if len(received) > MAX_HEAD_BYTES:
-            raise OSError("its response has too many headers")
-        _limit_wait(connection, deadline)
-        more = connection.recv(4096)
-        if not more:
-            raise OSError("it closed the connection")
-        received += more
-    return received[: end.start()], received[end.end() :]
-
-
-def _limit_wait(connection: socket.socket, deadline: float) -> None:
-    seconds = deadline - time.monotonic()
-    if seconds <= 0:
-        raise TimeoutError
-    connection.settimeout(seconds)
-
-
-def _retry_after(head: bytes) -> float:
-    """The header has seconds or a date (RFC 9110, 10.2.3). 0 if it is missing or malformed."""
-    header = _RETRY_AFTER.search(head)
-    if header is None:
-        return 0.0
-    value = header[1].decode("ascii", "replace").strip()
+def _retry_after(value: str) -> float:
+    """The header has seconds or a date (RFC 9110, 10.2.3). 0 if it is empty or malformed."""
     seconds = float(value) if re.fullmatch(r"\d+(\.\d+)?", value) else _seconds_until(value)
     return min(seconds, MAX_RETRY_AFTER_SECONDS)
 

@@ -10,6 +10,7 @@ import re
 from http import HTTPStatus
 from ipaddress import ip_address
 
+from smeg.edges.system.http_messages import HttpError, closing_response_head, header_value, parse_request
 from smeg.edges.system.tcp_server import Address, Connection, TcpServer
 from smeg.problems.daemon import METRICS_UNUSABLE
 
@@ -18,7 +19,7 @@ MAX_CONNECTIONS = 16
 CONNECTION_TIMEOUT = 10.0
 """Seconds that a connection may last in total."""
 MAX_REQUEST_BYTES = 8 * 1024
-_END_OF_HEAD = b"\r\n\r\n"
+_NOT_HTTP_1 = "this is not an HTTP/1.1 request\n"
 _HOST = re.compile(r"\[(?P<v6>[0-9a-fA-F:.]+)\](:[0-9]*)?|(?P<name>[^:\[\]]+)(:[0-9]*)?")
 
 
@@ -52,24 +53,27 @@ class MetricsServer(TcpServer):
 
     def _handle_request(self, connection: Connection) -> None:
         """Once the request is complete, let it wait for the page, or queue an error response."""
-        head, end_of_head, _ = connection.unread.partition(_END_OF_HEAD)
-        request_line, *headers = head.decode("latin-1").split("\r\n")
-        parts = request_line.split(" ")
         if len(connection.unread) > MAX_REQUEST_BYTES:
             _respond(connection, HTTPStatus.BAD_REQUEST, "the request is too long\n")
-        elif not end_of_head:
             return
-        elif len(parts) != 3 or not parts[2].startswith("HTTP/1."):
-            _respond(connection, HTTPStatus.BAD_REQUEST, "this is not an HTTP/1.1 request\n")
-        else:
-            method, target, _ = parts
-            self._route(connection, method, target, headers)
+        try:
+            request = parse_request(bytes(connection.unread))
+        except HttpError:
+            _respond(connection, HTTPStatus.BAD_REQUEST, _NOT_HTTP_1)
+            return
+        if request is None:
+            return
 
-    def _route(self, connection: Connection, method: str, target: str, headers: list[str]) -> None:
+        if request.http_version.startswith(b"1."):
+            self._route(connection, request.method.decode(), request.target.decode(), header_value(request, "Host"))
+        else:
+            _respond(connection, HTTPStatus.BAD_REQUEST, _NOT_HTTP_1)
+
+    def _route(self, connection: Connection, method: str, target: str, host: str) -> None:
         path, _, _ = target.partition("?")
         if method not in ("GET", "HEAD"):
             _respond(connection, HTTPStatus.METHOD_NOT_ALLOWED, "only GET\n")
-        elif self._is_on_loopback and not _has_loopback_host(headers):
+        elif self._is_on_loopback and not _names_loopback(host):
             _respond(connection, HTTPStatus.FORBIDDEN, "use the name localhost, or the address itself\n")
         elif path != "/metrics":
             _respond(connection, HTTPStatus.NOT_FOUND, "there is only /metrics\n")
@@ -80,23 +84,14 @@ class MetricsServer(TcpServer):
 def _respond(connection: Connection, status: HTTPStatus, text: str) -> None:
     content = text.encode()
     content_type = CONTENT_TYPE if status is HTTPStatus.OK else "text/plain; charset=utf-8"
-    status_line = f"HTTP/1.1 {status.value} {status.phrase}\r\n"
-    head = f"{status_line}Content-Type: {content_type}\r\nContent-Length: {len(content)}\r\n"
-    extra = "Allow: GET, HEAD\r\n" if status is HTTPStatus.METHOD_NOT_ALLOWED else ""
-    connection.unsent += f"{head}{extra}Connection: close\r\n\r\n".encode()
+    headers = {"Content-Type": content_type, "Content-Length": str(len(content))}
+    if status is HTTPStatus.METHOD_NOT_ALLOWED:
+        headers["Allow"] = "GET, HEAD"
+    connection.unsent += closing_response_head(status, status.phrase, headers)
     if not connection.unread.startswith(b"HEAD "):
         connection.unsent += content
     connection.pending_responses = 0
     connection.is_input_closed = True  # Further requests are not read.
-
-
-def _has_loopback_host(headers: list[str]) -> bool:
-    hosts: list[str] = []
-    for header in headers:
-        name, _, value = header.partition(":")
-        if name.lower() == "host":
-            hosts.append(value.strip())
-    return bool(hosts) and all(map(_names_loopback, hosts))
 
 
 def _names_loopback(host: str) -> bool:

@@ -8,16 +8,15 @@ from __future__ import annotations
 
 import errno
 import os
-import re
 import select
 import socket
 
 from actors.prober.service_monitor import CHECK_TIMEOUT, NO_ADDRESS
 from smeg import messages as m
+from smeg.edges.system.http_messages import HttpError, HttpRequest
 
 MAX_RESPONSE_BYTES = 64 * 1024
 """A response is read to its end, but no further than this. Closing earlier makes some servers log an error."""
-_STATUS_LINE = re.compile(rb"HTTP/1\.[01] (\d{3})\b")
 _HTTP_PORT = 80
 
 
@@ -28,8 +27,10 @@ class ServiceProbe:
     def __init__(self, check: m.ServiceCheck) -> None:
         self._check = check
         self._socket: socket.socket | None = None
-        self._is_connected = False
-        self._response = b""
+        self._request: HttpRequest | None = None
+        """Set once the socket is connected."""
+        self._received_bytes = 0
+        self._has_status = False
         self.fault = self._describe(f"got no connection within {CHECK_TIMEOUT:.0f} s")
         try:
             self._connect()
@@ -38,10 +39,10 @@ class ServiceProbe:
 
     def poll(self) -> bool:
         try:
-            if self._socket is not None and not self._is_connected:
+            if self._socket is not None and self._request is None:
                 self._finish_connecting(self._socket)
-            if self._socket is not None and self._is_connected:
-                self._read_response(self._socket)
+            if self._socket is not None and self._request is not None:
+                self._read_response(self._socket, self._request)
         except BlockingIOError:
             pass  # The rest of the response has not arrived yet.
         except OSError as error:
@@ -80,33 +81,45 @@ class ServiceProbe:
             # The kernel chose the service's port as the source, so it was free, and the socket has reached itself.
             raise OSError(errno.ECONNREFUSED, os.strerror(errno.ECONNREFUSED))
 
-        self._is_connected = True
         if not self._check.path:
             self.fault = ""
             self.close()
             return
         self.fault = self._describe(f"got no HTTP status within {CHECK_TIMEOUT:.0f} s")
+        self._request = _request(self._check)
         # The request is far smaller than the buffer of a new socket.
-        sock.sendall(_request(self._check))
+        sock.sendall(self._request.data)
 
-    def _read_response(self, sock: socket.socket) -> None:
-        while len(self._response) < MAX_RESPONSE_BYTES:
-            received = sock.recv(MAX_RESPONSE_BYTES)
-            if not received:
-                break
-            self._response += received
-            if status := _final_status(self._response):
-                self.fault = "" if 200 <= status < 400 else self._describe(f"got the HTTP status {status}")
-        if _final_status(self._response) is None:
-            if self._response:
+    def _read_response(self, sock: socket.socket, request: HttpRequest) -> None:
+        if not self._has_status:
+            self._read_status(sock, request)
+        while self._has_status and self._receive(sock):
+            pass
+        self.close()
+
+    def _read_status(self, sock: socket.socket, request: HttpRequest) -> None:
+        try:
+            # A script may send only a status line, so the end of the stream also ends the head.
+            status = request.read_response(lambda: self._receive(sock) or b"\r\n").status_code
+        except HttpError:
+            if self._received_bytes:
                 self.fault = self._describe("got an answer without an HTTP status")
             else:
                 self.fault = self._describe("got no answer before the connection was closed")
-        self.close()
+            return
+        self._has_status = True
+        self.fault = "" if status < 400 else self._describe(f"got the HTTP status {status}")
+
+    def _receive(self, sock: socket.socket) -> bytes:
+        if self._received_bytes >= MAX_RESPONSE_BYTES:
+            return b""
+        data = sock.recv(MAX_RESPONSE_BYTES)
+        self._received_bytes += len(data)
+        return data
 
     def _fail(self, error: OSError) -> None:
         # A reset after the status does not change the result.
-        if _final_status(self._response) is None:
+        if not self._has_status:
             self.fault = self._describe(f"failed: {error.strerror}")
         self.close()
 
@@ -114,18 +127,6 @@ class ServiceProbe:
         return f"its check of port {self._check.port} {seen}"
 
 
-def _request(check: m.ServiceCheck) -> bytes:
+def _request(check: m.ServiceCheck) -> HttpRequest:
     host = check.host if check.port == _HTTP_PORT else f"{check.host}:{check.port}"
-    lines = (f"GET {check.path} HTTP/1.1", f"Host: {host}", "User-Agent: smegmesh-check", "Connection: close")
-    return "".join(f"{line}\r\n" for line in (*lines, "")).encode()
-
-
-def _final_status(response: bytes) -> int | None:
-    """The status of the response, after any interim ones (1xx). None if it has none so far."""
-    for head in response.split(b"\r\n\r\n"):
-        line = _STATUS_LINE.match(head)
-        if line is None:
-            return None
-        if int(line[1]) >= 200:
-            return int(line[1])
-    return None
+    return HttpRequest("GET", check.path, {"Host": host, "User-Agent": "smegmesh-check", "Connection": "close"})

@@ -8,12 +8,12 @@ import time
 from contextlib import nullcontext
 
 from actors.userspace.edges.connections import CONNECT_SECONDS, Connections
-from actors.userspace.edges.plain_http import Exchange, is_valid_request
+from actors.userspace.edges.plain_http import Exchange
 from actors.userspace.join_grace import JoinGrace
 from actors.userspace.userspace_routes import Destinations
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.netstack.lookups import SHORT_NAME_SECONDS, Address, is_valid_name, look_up
-from smeg.edges.netstack.proxy_requests import PING, PING_TEST, ProxyRequest, bad_request
+from smeg.edges.netstack.proxy_requests import PING, PING_TEST, ProxyRequest
 from smeg.edges.netstack.stacks import STACKS
 from smeg.edges.netstack.streams import copy_both_ways, reset_at_close, tcp_pair
 from smeg.edges.system.interfaces import all_addresses, is_container_bridge
@@ -39,12 +39,7 @@ class Outbound:
         self._proxy = proxy
 
     def serve(self, client: socket.socket, request: ProxyRequest) -> None:
-        is_plain_http = bool(request.prefix)
         is_port_forward = not request.method
-        if is_plain_http and not is_valid_request(request.prefix):
-            client.sendall(bad_request())
-            return
-
         try:
             with self._connections.logging_failure(request.to) if is_port_forward else nullcontext():
                 remote, in_mesh = self._dial(request, is_probe=client.family == socket.AF_UNIX)
@@ -55,7 +50,7 @@ class Outbound:
             return
 
         with remote:
-            if is_plain_http:
+            if request.is_plain_http:
                 self._serve_plain_http(client, request, remote, in_mesh)
                 return
             if reply := request.success():
@@ -70,13 +65,13 @@ class Outbound:
     ) -> None:
         if in_mesh is None:
             proxy = self._proxy_for(request)
-            remote.sendall(request.head_for_proxy(proxy.authorization) if proxy else request.prefix)
+            remote.sendall(request.head_for_proxy(proxy.authorization) if proxy else request.head_for_server())
             Exchange(client, remote, request).run()
             return
 
         near, far = tcp_pair()
         with near, self._connections.carrying(remote, far, in_mesh), client:
-            near.sendall(request.prefix)
+            near.sendall(request.head_for_server())
             Exchange(client, near, request).run()
             near.close()
 
@@ -92,7 +87,7 @@ class Outbound:
         destinations = self._destinations(to.host)
         if destinations is None and echo_data is None:
             proxy = self._proxy_for(request)
-            if proxy and request.prefix:
+            if proxy and request.is_plain_http:
                 return proxy.connect(CONNECT_SECONDS), None  # Proxies seldom allow CONNECT to port 80.
             return connect_through(proxy, to, CONNECT_SECONDS), None
 

@@ -15,7 +15,7 @@ from threading import Event, Thread
 
 import h11
 
-from smeg.edges.netstack.proxy_requests import ProxyRequest, is_hop_by_hop
+from smeg.edges.netstack.proxy_requests import ProxyRequest, end_to_end, relayed_head
 from smeg.edges.netstack.streams import (
     CHUNK_BYTES,
     copy_both_ways,
@@ -37,7 +37,7 @@ class Exchange:
         self._server = server
         self._request = request
         self._request_parser = h11.Connection(h11.SERVER)
-        self._request_parser.receive_data(request.prefix)
+        self._request_parser.receive_data(request.head_for_server())
         head = self._request_parser.next_event()
         assert isinstance(head, h11.Request)
         upgrade = [(name, value) for name, value in head.headers if name == b"upgrade"]
@@ -98,11 +98,11 @@ class Exchange:
             if not isinstance(head, h11.Response | h11.InformationalResponse):
                 self._response_parser.receive_data(self._receive_response())
                 continue
-            lines = [b"%b: %b" % each for each in head.headers.raw_items()]
+            fields = head.headers.raw_items()
             if is_final := isinstance(head, h11.Response):
-                lines = [*(each for each in lines if not is_hop_by_hop(each)), b"Connection: close"]
+                fields = [*end_to_end(fields), (b"Connection", b"close")]
             status_line = b"HTTP/%b %d %b" % (head.http_version, head.status_code, head.reason)
-            self._client.sendall(b"\r\n".join([status_line, *lines, b"", b""]))
+            self._client.sendall(relayed_head(status_line, fields))
             if is_final or head.status_code == _SWITCHING_PROTOCOLS:
                 return head.status_code
 
@@ -110,14 +110,6 @@ class Exchange:
         if wait_for_events({self._server: POLLIN, self._client: 0})[self._client]:
             raise ConnectionResetError
         return receive(self._server, self._half_closed)
-
-
-def is_valid_request(head: bytes) -> bool:
-    parser = h11.Connection(h11.SERVER)
-    parser.receive_data(head)
-    with suppress(h11.ProtocolError):
-        return isinstance(parser.next_event(), h11.Request) and not parser.trailing_data[0]
-    return False
 
 
 def _copy_body(parser: h11.Connection, read: Callable[[], bytes], target: socket.socket) -> None:

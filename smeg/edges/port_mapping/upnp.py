@@ -9,9 +9,9 @@ from __future__ import annotations
 import socket
 import time
 from collections.abc import Iterator
-from contextlib import closing, suppress
+from contextlib import suppress
+from functools import partial
 from html import escape
-from http.client import HTTPException
 from ipaddress import IPv4Address
 from itertools import chain, islice
 from json import detect_encoding
@@ -22,7 +22,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.port_mapping.router import InternalPort, Lease, own_address
-from smeg.edges.port_mapping.router_http import ConnectionWithDeadline, seconds_until
+from smeg.edges.system.http_messages import HttpError, HttpRequest, receive_by, seconds_until, send_by
 from smeg.errors import RemoteError
 from smeg.util.text_decoding import short_line
 
@@ -40,9 +40,6 @@ OPEN_TIMEOUT = 30.0
 SSDP_PORT = 1900
 _SSDP_GROUP = "239.255.255.250"
 _GATEWAY = "urn:schemas-upnp-org:device:InternetGatewayDevice:1"
-_SSDP_SEARCH = (
-    f'M-SEARCH * HTTP/1.1\r\nHOST: {_SSDP_GROUP}:{SSDP_PORT}\r\nMAN: "ssdp:discover"\r\nMX: 1\r\nST: {_GATEWAY}\r\n\r\n'
-)
 _SERVICE_TYPES = "urn:schemas-upnp-org:service:WANIPConnection:", "urn:schemas-upnp-org:service:WANPPPConnection:"
 _SOAP_ENVELOPE = (
     '<?xml version="1.0"?>\r\n<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"'
@@ -201,7 +198,7 @@ class Service(Struct, frozen=True):
         argument_xml = "".join(f"<{name}>{escape(str(value))}</{name}>" for name, value in arguments.items())
         body = _SOAP_ENVELOPE.format(action=action, service=self.kind, arguments=argument_xml)
         headers = {"Content-Type": 'text/xml; charset="utf-8"', "SOAPAction": f'"{self.kind}#{action}"'}
-        status, response = _request(self.router, "POST", self.url, deadline, body, **headers)
+        status, response = _request(self.router, "POST", self.url, deadline, body.encode(), **headers)
         values = {_local_name(each): (each.text or "").strip() for each in response.iter()}
         if status != 200:
             raise ServiceError(values.get("errorCode", str(status)), values.get("errorDescription", ""))
@@ -229,41 +226,64 @@ def _discover_locations(router: str) -> list[str]:
         for _ in range(SEARCHES):
             # Many host firewalls allow only responses to unicast, and some routers respond only to multicast.
             for address in (router, _SSDP_GROUP):
-                udp.sendto(_SSDP_SEARCH.encode(), (address, SSDP_PORT))
+                udp.sendto(_search().data, (address, SSDP_PORT))
             deadline = time.monotonic() + SEARCH_TIMEOUT
             with suppress(TimeoutError):
                 for _ in range(_MAX_SSDP_RESPONSES):
                     udp.settimeout(seconds_until(deadline))
                     response, (sender, _) = udp.recvfrom(_MAX_RESPONSE_BYTES)
-                    lines = (line.partition(":") for line in response.decode("latin-1").splitlines())
-                    found = [value.strip() for name, _, value in lines if name.strip().lower() == "location"]
-                    if found and sender == router:
+                    if sender == router and (found := _locations_in(response)):
                         return found
     return []
 
 
+def _search() -> HttpRequest:
+    headers = {"HOST": f"{_SSDP_GROUP}:{SSDP_PORT}", "MAN": '"ssdp:discover"', "MX": "1", "ST": _GATEWAY}
+    return HttpRequest("M-SEARCH", "*", headers)
+
+
+def _locations_in(datagram: bytes) -> list[str]:
+    pieces = iter([datagram + b"\r\n\r\n"])  # The empty line may be missing.
+    try:
+        response = _search().read_response(lambda: next(pieces, b""))
+    except HttpError:
+        return []
+    return [value.decode("latin-1") for name, value in response.headers if name == b"location"]
+
+
 def _request(
-    router: str, method: str, url: str, deadline: float, body: str | None = None, **headers: str
+    router: str, method: str, url: str, deadline: float, body: bytes = b"", **headers: str
 ) -> tuple[int, ElementTree.Element]:
     """Returns the HTTP status and the parsed XML. Raises `OSError`, also for a malformed response."""
     try:
         parts = urlsplit(url)
         if parts.scheme != "http" or parts.hostname != router:
             raise ConnectionError(f"{url} is not on the router")
-        request_deadline = min(deadline, time.monotonic() + HTTP_TIMEOUT)
-        with closing(ConnectionWithDeadline(router, parts.port or 80, request_deadline)) as connection:
-            path = parts._replace(scheme="", netloc="").geturl() or "/"
-            connection.request(method, path, body, headers)
-            with connection.getresponse() as response:
-                data = response.read(_MAX_RESPONSE_BYTES)
+        to = Endpoint(router, parts.port or 80)
+        path = parts._replace(scheme="", netloc="").geturl() or "/"
+        length = {"Content-Length": str(len(body))} if body else {}
+        headers = {"Host": str(to).removesuffix(":80"), "Accept-Encoding": "identity", **length, **headers}
+        request = HttpRequest(method, path, headers, body)
+        status, data = _exchange(to, request, min(deadline, time.monotonic() + HTTP_TIMEOUT))
         # The encoding that the XML declares is ignored, because routers name encodings that do not exist.
         text = data.decode(detect_encoding(data), "replace")
         if "<!DOCTYPE" in text:
             # A DTD could define exponentially expanding entities ("billion laughs"). No router needs one.
             raise ConnectionError("the router's answer has a document type")
-        return response.status, ElementTree.fromstring(text)
-    except (HTTPException, ElementTree.ParseError, ValueError, OverflowError) as error:
+        return status, ElementTree.fromstring(text)
+    except (HttpError, ElementTree.ParseError, ValueError, OverflowError) as error:
         raise ConnectionError(f"the router's answer is malformed: {error}") from error
+
+
+def _exchange(to: Endpoint, request: HttpRequest, deadline: float) -> tuple[int, bytes]:
+    with _connect(to, deadline) as connection:
+        send_by(connection, request.data, deadline)
+        receive = partial(receive_by, connection, deadline)
+        return request.read_response(receive).status_code, request.read_body(receive, _MAX_RESPONSE_BYTES)
+
+
+def _connect(to: Endpoint, deadline: float) -> socket.socket:
+    return socket.create_connection((to.host, to.port), seconds_until(deadline))
 
 
 def _local_name(element: ElementTree.Element) -> str:

@@ -10,6 +10,7 @@ import time
 from base64 import b64encode
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import partial
 from ipaddress import ip_network
 
 from msgspec import Struct
@@ -18,6 +19,7 @@ from smeg.config.configuration import Config
 from smeg.config.proxy_url import ProxyUrl, proxy_url
 from smeg.config.userspace import is_own_proxy
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.system.http_messages import Headers, HttpRequest
 from smeg.edges.system.sockets import closed_on_error, parse_address
 from smeg.edges.underlay.proxy_password import saved_password
 from smeg.edges.underlay.remote_hosts import connect
@@ -51,10 +53,10 @@ class HttpProxy(Struct, frozen=True):
         return True
 
     @property
-    def authorization(self) -> str:
-        """The header line with the login, if there is one."""
+    def authorization(self) -> Headers:
+        """The header with the login, if there is one."""
         login = b64encode(f"{self.url.user}:{self.url.password}".encode()).decode()
-        return f"Proxy-Authorization: Basic {login}\r\n" if self.url.user else ""
+        return {"Proxy-Authorization": f"Basic {login}"} if self.url.user else {}
 
     @contextmanager
     def _naming_proxy(self) -> Iterator[None]:
@@ -72,8 +74,10 @@ class HttpProxy(Struct, frozen=True):
         """The proxy resolves a name. Raises `ProxyError`."""
         connection = self.connect(seconds)
         with self._naming_proxy(), closed_on_error(connection):
-            connection.sendall(f"CONNECT {to} HTTP/1.1\r\nHost: {to}\r\n{self.authorization}\r\n".encode())
-            status = _read_status(connection, time.monotonic() + seconds)
+            headers = {"Host": str(to), **self.authorization}
+            request = HttpRequest("CONNECT", str(to), headers, max_head_bytes=_MAX_HEAD_BYTES)
+            connection.sendall(request.data)
+            status = request.read_response(partial(_read_byte, connection, time.monotonic() + seconds)).status_code
         if status // 100 == 2:
             return connection
         connection.close()
@@ -81,19 +85,11 @@ class HttpProxy(Struct, frozen=True):
         raise ProxyError(status, f"the proxy {self.url.endpoint} answered {status}{advice}")
 
 
-def _read_status(connection: socket.socket, deadline: float) -> int:
-    """Reads single bytes, because the server's own may follow at once."""
-    head = bytearray()
-    while not head.endswith((b"\n\r\n", b"\n\n")):
-        is_over_limit = len(head) > _MAX_HEAD_BYTES or time.monotonic() > deadline
-        byte = b"" if is_over_limit else connection.recv(1)
-        if not byte:
-            raise OSError("its response is incomplete")
-        head += byte
-    found = re.match(rb"HTTP/1\.\d +(\d{3})", head)
-    if found is None:
-        raise OSError("its response is not HTTP")
-    return int(found[1])
+def _read_byte(connection: socket.socket, deadline: float) -> bytes:
+    """Only one, because the server's own bytes may follow the proxy's response at once."""
+    if time.monotonic() > deadline or not (byte := connection.recv(1)):
+        raise OSError("its response is incomplete")
+    return byte
 
 
 def connect_through(proxy: HttpProxy | None, to: Endpoint, seconds: float) -> socket.socket:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import struct
 from collections.abc import Callable
-from http.client import HTTPConnection
+from contextlib import nullcontext
 from ipaddress import IPv6Address
 
 import pytest
@@ -48,16 +48,17 @@ def http(body: bytes, status: int = 200) -> bytes:
 
 class _Socket:
     def __init__(self, answer: Callable[[bytes], bytes]) -> None:
-        self._answer, self._request = answer, b""
+        self._answer, self._unread = answer, io.BytesIO()
 
-    def sendall(self, data: bytes) -> None:
-        self._request += data
-
-    def makefile(self, mode: str) -> io.BufferedReader:
-        return io.BufferedReader(io.BytesIO(self._answer(self._request)))
-
-    def close(self) -> None:
+    def settimeout(self, seconds: float) -> None:
         pass
+
+    def send(self, request: bytes) -> int:
+        self._unread = io.BytesIO(self._answer(request))
+        return len(request)
+
+    def recv(self, count: int) -> bytes:
+        return self._unread.read(count)
 
 
 class EmulatedRouter:
@@ -75,7 +76,7 @@ class EmulatedRouter:
         patch.setattr(port_mapping, "own_address", lambda router: OWN)
         patch.setattr(upnp, "own_address", lambda router: OWN)
         patch.setattr(upnp, "_discover_locations", lambda router: [self.location])
-        patch.setattr(upnp, "ConnectionWithDeadline", self._connect)
+        patch.setattr(upnp, "_connect", lambda to, deadline: nullcontext(_Socket(self._answer)))
         patch.setattr(port_control, "exchange", lambda router, packet: self.pcp)
         patch.setattr(nat_pmp, "exchange", lambda router, packet: self.nat_pmp[packet(b"")[1] != 0])
 
@@ -87,12 +88,6 @@ class EmulatedRouter:
         opened = mappings.keep_open([PORT])[PORT]
         mappings.close()
         return opened
-
-    def _connect(self, host: str, port: int, deadline: float) -> HTTPConnection:
-        connection = HTTPConnection(host, port)
-        connection.auto_open = 0
-        connection.sock = _Socket(self._answer)
-        return connection
 
     def _answer(self, request: bytes) -> bytes:
         if request.startswith(b"GET"):
