@@ -10,7 +10,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from pathlib import Path
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 import click
 
@@ -20,6 +20,9 @@ from smeg.edges.system.late_imports import refuse_replaced_files
 from smeg.edges.system.standard_streams import Program, exit_on_output_error
 from smeg.errors import LocalError, Problem
 from smeg.problems.members import DUPLICATE_IDENTITY, REPLACED_BY_RESTORE
+
+if TYPE_CHECKING:
+    from smeg.edges.disk.saved_kill_switch import KillSwitchStep
 
 SWITCH_INTERVAL = 0.001
 """The GIL's switch interval in seconds. The Gossip actor releases the GIL for each ZeroMQ frame, so Python's default of
@@ -37,8 +40,16 @@ _M_ARENA_MAX = -8  # From malloc.h.
 @click.option("--check", is_flag=True, help="Check the configuration and exit.")
 @click.option("--clean-up", is_flag=True, help="Remove the interfaces that a stopped daemon left behind, and exit.")
 @click.option("--restore-block", is_flag=True, help="Restore the kill switch of an exit node after a boot, and exit.")
+@click.option("--kill-switch", type=click.Choice(["lift", "remove", "rearm", "restore-routing"]), hidden=True)
 @click.version_option(__version__, prog_name="smeg-node")
-def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool, restore_block: bool) -> None:
+def main(
+    path: Path | None,
+    state_dir: Path | None,
+    check: bool,
+    clean_up: bool,
+    restore_block: bool,
+    kill_switch: KillSwitchStep | None,
+) -> None:
     """Run the daemon that keeps this machine in its WireGuard meshes.
 
     It runs in the foreground until SIGINT or SIGTERM. After SIGTERM its tunnels stay up for 10 seconds, so that a
@@ -46,7 +57,9 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
     """
     faulthandler.enable()
     try:
-        if restore_block:
+        if kill_switch:
+            _change_kill_switch(kill_switch, state_dir)
+        elif restore_block:
             _restore_kill_switch(path, state_dir)
         elif check:
             _check_configuration(path, state_dir)
@@ -129,6 +142,26 @@ def _gc_paused() -> Iterator[None]:
     finally:
         gc.freeze()
         gc.enable()
+
+
+def _change_kill_switch(step: KillSwitchStep, state_dir: Path | None) -> None:
+    """Serve `smeg/cli/network/kill_switch.py`. The text of the configuration comes on standard input. The answer is
+    JSON, and has a problem as data, so that `smeg-cli` can report it with its code."""
+    import json
+    from dataclasses import asdict
+
+    from actors.host.edges.kill_switch import run_step
+    from smeg.edges.system.config_source import ConfigSource, ConfigText
+
+    if state_dir is None:
+        raise click.UsageError("--kill-switch needs --state-dir")
+    source = ConfigSource(None, state_dir, os.environ)
+    try:
+        changed = run_step(step, state_dir, lambda: source.parse(ConfigText(text=sys.stdin.buffer.read().decode())))
+    except LocalError as error:
+        click.echo(json.dumps({"problem": asdict(error.problem)}))
+    else:
+        click.echo(json.dumps({"changed": changed}))
 
 
 def _restore_kill_switch(path: Path | None, state_dir: Path | None) -> None:

@@ -1,9 +1,10 @@
 """Serves the control socket, at which every command of `smeg-cli` and of the REST API arrives.
 
 Read-only commands are answered from the `StatusCache`, a cache of the other actors' latest states, so `status` works
-even while an actor is stuck. `exit-check` goes to `exit_check.py`. Every other command goes to the Node actor as a
-`Request`, and the `Reply` with the same request id goes back to the client. The device commands of an admin on
-another machine take the same way, once the Mesh actor has authenticated them.
+even while an actor is stuck. The Host actor verifies the answer to `why`; if it does not in time, a note says so.
+`exit-check` goes to `exit_check.py`. Every other command goes to the Node actor as a `Request`, and the `Reply` with
+the same request id goes back to the client. The device commands of an admin on another machine take the same way, once
+the Mesh actor has authenticated them.
 
 This actor also logs events and the changes that commands make. It feeds systemd's watchdog, unless an actor is stuck.
 """
@@ -17,7 +18,6 @@ from msgspec import Struct
 
 from actors.control.edges import exit_check
 from actors.control.edges.server import ControlServer
-from actors.control.edges.trace_check import verify_with_kernel
 from actors.control.reports.events.change_log import change_fields
 from actors.control.reports.events.journal import Event
 from actors.control.reports.metrics.families import QueueStats
@@ -34,7 +34,7 @@ from smeg.commands.checking import validate_arguments
 from smeg.commands.exits import EXIT_CHECK
 from smeg.commands.node import METRICS, DaemonPrivileges, MetricsText
 from smeg.commands.protocol import Command
-from smeg.commands.routes import WHY
+from smeg.commands.routes import WHY, Trace
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.config.configuration import Config
 from smeg.documents.addresses import node_id
@@ -55,6 +55,8 @@ from smeg.util.schedule import Schedule
 REQUESTS_PER_TURN = 64
 """After this many, the actor serves its inbox and the watchdog. So a flood of requests does not make it hang."""
 REPLY_TIMEOUT_SECONDS = 60.0
+VERIFY_TIMEOUT_SECONDS = 5.0
+"""How long `why` waits for the Host actor. A client waits twice as long by default."""
 MAX_WAITING = 256
 LOADING_TIMEOUT = 5.0
 """Seconds that a request waits for the first state snapshots of a starting mesh."""
@@ -71,6 +73,12 @@ class _Pending(Struct, frozen=True):
     client: _Client
     command: Command
     since: float
+    predicted: Trace | None = None
+    """The answer to `why`, while the Host actor verifies it."""
+
+    @property
+    def reply_deadline(self) -> float:
+        return self.since + (REPLY_TIMEOUT_SECONDS if self.predicted is None else VERIFY_TIMEOUT_SECONDS)
 
 
 class ControlActor(Actor):
@@ -112,7 +120,7 @@ class ControlActor(Actor):
             case m.Reply():
                 if pending := self._forwarded_by_id.pop(message.request_id, None):
                     self._log_change(pending, message)
-                    self._reply(pending.client, self._result_or_problem(message, pending.command))
+                    self._reply(pending.client, self._result_or_problem(message, pending))
             case m.AdminRequest() if not self._accepts_admins:
                 self._reply(message, _NO_REMOTE_DEVICES)
             case m.AdminRequest():
@@ -196,7 +204,9 @@ class ControlActor(Actor):
         if declared is METRICS:
             self._reply(pending.client, MetricsText(text=self._metrics(now)))
         elif declared is WHY and self._config.has_interfaces:
-            self._reply(pending.client, verify_with_kernel(QUERIES[declared](query, arguments), self._cache.policy))
+            predicted = QUERIES[declared](query, arguments)
+            request_id = self._await_reply(_Pending(pending.client, pending.command, now, predicted), schedule)
+            return [m.RoutePredicted(request_id, predicted)]
         elif declared in QUERIES:
             self._reply(pending.client, QUERIES[declared](query, arguments))
         else:
@@ -207,28 +217,34 @@ class ControlActor(Actor):
 
     def _forward(self, client: _Client, command: Command, schedule: Schedule) -> list[Message]:
         """Hand a command to the exit checker or the Node actor, and await its `Reply`. Raises `LocalError`."""
-        schedule.wake_at(schedule.now + REPLY_TIMEOUT_SECONDS)
-        if len(self._forwarded_by_id) >= MAX_WAITING:
-            raise LocalError("busy", f"too many requests are waiting ({MAX_WAITING})", "try again in a moment")
-        self._last_request_id += 1
-        request_id = self._last_request_id
-        self._forwarded_by_id[request_id] = _Pending(client, command, since=schedule.now)
+        request_id = self._await_reply(_Pending(client, command, since=schedule.now), schedule)
         if command.name == EXIT_CHECK.name:
             self._exit_checker.check(self.runtime.wall(), lambda answer: self.address.tell(m.Reply(request_id, answer)))
             return []
         return [m.Request(request_id, command.name, command.arguments)]
+
+    def _await_reply(self, pending: _Pending, schedule: Schedule) -> int:
+        """Returns the request id that the `Reply` must have. Raises `LocalError`."""
+        schedule.wake_at(pending.reply_deadline)
+        if len(self._forwarded_by_id) >= MAX_WAITING:
+            raise LocalError("busy", f"too many requests are waiting ({MAX_WAITING})", "try again in a moment")
+        self._last_request_id += 1
+        self._forwarded_by_id[self._last_request_id] = pending
+        return self._last_request_id
 
     def _metrics(self, now: float) -> str:
         inboxes = self._registry.slots if self._registry is not None else {}
         queues = {short_name(actor): QueueStats(inbox.waiting, inbox.dropped) for actor, inbox in inboxes.items()}
         return self._cache.metrics(now, queues, own_resource_usage())
 
-    def _result_or_problem(self, reply: m.Reply, command: Command) -> Mapping[str, object] | Problem:
+    def _result_or_problem(self, reply: m.Reply, pending: _Pending) -> Mapping[str, object] | Problem:
         """The client's answer. The hint of a problem in a mesh gets the names of that mesh's admins."""
         if reply.problem is None:
             return reply.result or {}
+        if pending.predicted is not None:
+            return _unconfirmed(pending.predicted, reply.problem)
         with suppress(LocalError):  # The argument may not identify a mesh.
-            if mesh := command.arguments.get("mesh"):
+            if mesh := pending.command.arguments.get("mesh"):
                 return self._cache.find(str(mesh)).with_admin_hint(reply.problem)
         return reply.problem
 
@@ -242,9 +258,10 @@ class ControlActor(Actor):
     def _expire_forwarded(self, schedule: Schedule) -> None:
         problem = Problem("timeout", "smeg-node did not finish in time", "see `smeg-cli status`")
         for request_id, pending in list(self._forwarded_by_id.items()):
-            if schedule.is_due(pending.since + REPLY_TIMEOUT_SECONDS):
+            if schedule.is_due(pending.reply_deadline):
                 del self._forwarded_by_id[request_id]
-                self._reply(pending.client, problem)
+                answer = problem if pending.predicted is None else _unconfirmed(pending.predicted, problem)
+                self._reply(pending.client, answer)
 
     def _log_change(self, pending: _Pending, reply: m.Reply) -> None:
         command = pending.command
@@ -261,6 +278,11 @@ class ControlActor(Actor):
     def _log_event(self, event: Event) -> None:
         fields = {"mesh": event.mesh, "node": event.node, "name": event.name, "code": event.code, "text": event.text}
         self.runtime.log(_log_level(event), event.kind, **{name: value for name, value in fields.items() if value})
+
+
+def _unconfirmed(predicted: Trace, problem: Problem) -> Trace:
+    note = f"this is the expected route; the kernel could not confirm it: {problem}"
+    return {**predicted, "notes": [*predicted["notes"], note]}
 
 
 def _log_level(event: Event) -> str:

@@ -9,6 +9,7 @@ routing, forwarding, and accept rules in foreign firewalls.
 4. Foreign routes and firewalls can still break the setup. So `RouteCheck` asks the kernel where sample packets would
    go, `CounterCheck` reads nftables drop counters, and `DirectAccessCheck` finds Docker's rules that block containers.
    On a subnet router, `LanMonitor` probes the LAN.
+5. `verify_with_kernel` checks the routes that the Control actor has predicted for `smeg-cli why`.
 
 An owned table is a copy of the access rules with nftables' `flags owner`, which no other process can flush. The kill
 switch blocks the internet traffic that does not go through an exit node.
@@ -16,6 +17,7 @@ switch blocks the internet traffic that does not go through an exit node.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Container, Iterable, Iterator
 from functools import partial
 from ipaddress import ip_network
@@ -27,7 +29,7 @@ from actors.host.edges.counter_check import CounterCheck
 from actors.host.edges.neighbour_probes import NeighbourProbes
 from actors.host.edges.reconciler import HostReconciler
 from actors.host.edges.route_check import RouteChanges, RouteCheck
-from actors.host.edges.tables import has_kill_switch
+from actors.host.edges.trace_check import verify_with_kernel
 from actors.host.expected_routes import monitored_networks
 from actors.host.lan_monitor import LanMonitor
 from actors.host.layout import Layout
@@ -43,9 +45,10 @@ from actors.runtime.interface import Runtime
 from smeg import messages as m
 from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved
 from smeg.edges.firewalls.direct_access import DirectAccessCheck
+from smeg.edges.firewalls.nftables import has_kill_switch
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
-from smeg.errors import Problem
+from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.host_plan import HostFacts, HostPlan, HostSettings
 from smeg.util.core import Message
 from smeg.util.replacing import replace
@@ -53,6 +56,8 @@ from smeg.util.schedule import Schedule
 
 STARTUP_SECONDS = 10.0
 """Seconds after the start in which the meshes and their exit nodes may still be unknown."""
+_MAX_PREDICTIONS = 256
+"""If more wait, the oldest is dropped, and the Control actor answers it without the kernel's result."""
 _NO_INTERNET_REASON = "its users get no answer from the internet"
 
 
@@ -93,6 +98,7 @@ class HostActor(Actor):
         self._outcome: Outcome | None = None
         self._problems_by_code: dict[str, Problem] = {}
         self._commands = PendingCommands(self._meshes)
+        self._predictions: deque[m.RoutePredicted] = deque(maxlen=_MAX_PREDICTIONS)
         self._is_released = False
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
@@ -100,6 +106,8 @@ class HostActor(Actor):
             case m.Request():
                 self._commands.waiting.append((message, now))
                 self._times.check_by(now)
+            case m.RoutePredicted():
+                self._predictions.append(message)
             case m.Readable():
                 host_changed = self._host_watch.take_changed()
                 routes_changed = self._route_changes.take_changed(now)
@@ -154,6 +162,12 @@ class HostActor(Actor):
         self._update_problems(schedule)
         if self._outcome is not None:
             out += self._commands.act(self._outcome, schedule)
+
+        # One in each turn, so that a flood of `why` does not delay reconciling.
+        if self._predictions:
+            out.append(self._verify(self._predictions.popleft()))
+        if self._predictions:
+            schedule.wake_at(schedule.now)
         return out
 
     def problems(self) -> Iterable[Problem]:
@@ -175,6 +189,17 @@ class HostActor(Actor):
         self._route_changes.close()
         self._reconciler.close()
         self._neighbour_probes.close()
+
+    def _verify(self, predicted: m.RoutePredicted) -> m.Reply:
+        try:
+            return m.Reply(predicted.request_id, verify_with_kernel(predicted.trace, self._meshes.settings.routes))
+        except (OSError, LocalError) as error:
+            reason = str(error)
+        except Exception as failure:
+            # The check only reads, so it is safe to go on. A query must not restart this actor.
+            self.runtime.failed(self.name, failure)
+            reason = f"{type(failure).__name__}; the log of smeg-node has the details"
+        return m.Reply(predicted.request_id, problem=Problem("internal", reason))
 
     def _update_watched_descriptors(self, schedule: Schedule) -> None:
         descriptors = (*self._host_watch.descriptors, *self._route_changes.descriptors(schedule))

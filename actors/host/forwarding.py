@@ -18,8 +18,9 @@ from msgspec import Struct
 from actors.host.layout import GLOBAL_FORWARDING, Layout
 from smeg.model.host_setup.firewall_openings import DNS_LISTENER_PORT, Opening
 from smeg.model.host_setup.forwarding import Mode
-from smeg.model.host_setup.host_plan import HostLink, MeshOnHost, Sysctls
+from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostSettings, MeshOnHost, Sysctls
 from smeg.model.host_setup.kernel_routing import Network
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.tunnels.path_state import LOOPBACK_SYSCTLS
 
 _ON = "1"
@@ -36,6 +37,20 @@ def forwards(sysctls: Sysctls, interface: str, family: int) -> bool:
     """Whether packets that arrive by this interface are forwarded."""
     is_global = family == 6 and sysctls.get(GLOBAL_FORWARDING[6]) == _ON
     return is_global or sysctls.get(forwarding_sysctl(interface, family)) == _ON
+
+
+def excluded_lans(facts: HostFacts, policy: RoutePolicy) -> Iterator[Network]:
+    """The LANs that this host forwards for, such as a hotspot, but whose machines cannot follow it into the mesh,
+    because it neither shares them in both directions nor advertises them."""
+    layout = Layout(HostSettings(policy), meshes=(), facts=facts, has_kill_switch=False)
+    admitted = [*policy.both_ways, *layout.configured_subnets]
+    for link in facts.links:
+        if link.is_for_containers or not layout.is_gateway_for(link):
+            continue
+        for network in dict.fromkeys(each.network for each in link.addresses):
+            is_routed = network.num_addresses > 1 and forwards(facts.sysctls, link.name, network.version)
+            if is_routed and not any(map(network.overlaps, admitted)):
+                yield network
 
 
 class ForwardingPlan(Struct, frozen=True):

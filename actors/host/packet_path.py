@@ -54,6 +54,7 @@ from smeg.model.host_setup.kernel_routing import GOSSIP_DSCP, SINK_INTERFACE
 from smeg.model.host_setup.nft_text import (
     FAMILIES,
     FROM_CONTAINERS,
+    KILL_SWITCH_CHAIN,
     MESHES,
     MIDSTREAM,
     NO_HOOK,
@@ -67,7 +68,6 @@ from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 
-KILL_SWITCH_CHAIN = "exit_keeping_in"
 EXIT_CHAINS = (
     "exit_requests", "exit_arriving_queries", "exit_own_queries", "exit_arriving", "exit_own", "exit_serving",
     "exit_forwarded", "exit_refusing_own", "exit_refusing_forwarded", "exit_sources", KILL_SWITCH_CHAIN,

@@ -6,7 +6,6 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from actors.host.edges.exit_setting import with_configured_exceptions
 from actors.node import node_name
 from actors.node.overrides import with_overrides
 from smeg.config.configuration import Config
@@ -14,6 +13,7 @@ from smeg.config.userspace import check_userspace, ineffective_keys
 from smeg.config.variables import misspelt_variable_warnings
 from smeg.edges.disk.restored_name import load_restored_name
 from smeg.edges.disk.volumes import state_folder
+from smeg.edges.exit_setting import with_configured_exceptions
 from smeg.edges.privilege_obstacles import refuse_exposed_files
 from smeg.edges.system.config_source import ConfigSource, ConfigText, config_source
 from smeg.edges.system.daemon_user import belongs_to_daemon

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import os
 
-from actors.host.edges.exit_setting import read_exceptions
 from smeg.commands.exits import AdvertiseExitRequest, PauseExitRequest, UseExitRequest
 from smeg.config.command_keys import ANY_EXIT, NO_EXIT
 from smeg.config.configuration import Config
 from smeg.edges.disk.state_files import EXIT
+from smeg.edges.exit_setting import read_exceptions
 from smeg.errors import Problem, set_in_configuration_error
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.route_policy import matches_exit

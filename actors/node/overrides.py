@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from actors.host.edges.exit_setting import with_exit_override
 from actors.node import exit_overrides, node_name, shares
 from actors.root_helper.protected_files import with_accepted_domains
 from smeg.commands.declaration import A, Command, R
@@ -22,6 +21,7 @@ from smeg.edges.disk.exit_override import write_exit_override
 from smeg.edges.disk.restored_name import remove_restored_name
 from smeg.edges.disk.shares_file import load_shares, write_shares_file
 from smeg.edges.disk.state_files import EXIT, RENAMED, RESTORED_NAME, SHARES
+from smeg.edges.exit_setting import with_exit_override
 from smeg.util.replacing import replace
 
 Handler = Callable[[Config, A, int], tuple[Config, R]]

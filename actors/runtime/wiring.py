@@ -213,6 +213,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.ResolvedAvoided: (ActorKind.NODE, ActorKind.CONTROL),  # /etc/hosts replaces systemd-resolved.
     m.RestartTunnel: (ActorKind.WIREGUARD_DEVICE,),
     m.RoleReason: (ActorKind.CONTROL,),
+    m.RoutePredicted: (ActorKind.HOST,),
     m.RoutersInherited: (ActorKind.ROUTING,),
     m.RoutesChanged: (ActorKind.WIREGUARD_DEVICE, ActorKind.MESH, ActorKind.CONTROL, ActorKind.HOST, *_ZONE_LISTENERS),
     m.RttsMeasured: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.HEARTBEAT, ActorKind.MESH),

@@ -70,11 +70,17 @@ def default_config_file(own_only: bool = False) -> Path:
 
 def load_config(file: Path | None) -> Config:
     """Load a file, by default the standard one if it exists, and apply the environment. Raises `LocalError`."""
-    path = file or default_config_file()
-    is_default_missing = file is None and not os.path.exists(path)
-    text = "" if is_default_missing else read_config_text(str(path))
+    path, text = find_config_text(file)
     config = with_variables(parse(text, str(path), default_config()), os.environ)
     return replace(config, state_dir=state_folder(config.state_dir))
+
+
+def find_config_text(file: Path | None) -> tuple[Path, str]:
+    """A file, by default the standard one, and its text. That is empty if there is no standard file. Raises
+    `LocalError`."""
+    path = file or default_config_file()
+    is_default_missing = file is None and not os.path.exists(path)
+    return path, "" if is_default_missing else read_config_text(str(path))
 
 
 def config_or_defaults() -> Config:

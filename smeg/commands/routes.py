@@ -120,11 +120,15 @@ class Trace(DnsName, PathFields):
     was not asked."""
     hint: NotRequired[str]
     """The remedy, if the kernel does not follow the plan."""
-    excluded_lans: NotRequired[list[str]]
+    excluded_lans: list[str]
     """The networks that this host routes, but whose machines reach the mesh only after `share --both-ways`."""
+
+
+def _complete_trace(trace: Trace) -> None:
+    trace.setdefault("excluded_lans", [])  # Released daemons omit an empty list.
 
 
 WHY = Command(
     "why", TraceRequest, Trace, "The hops of a packet to a destination, and the reason for each hop.",
-    actor="control", access="viewers", requires=("members",), http=Http("GET /why"),
+    actor="control", access="viewers", requires=("members",), http=Http("GET /why"), complete=_complete_trace,
 )  # fmt: skip

@@ -7,6 +7,7 @@ from ipaddress import IPv4Network, IPv6Address, IPv6Network
 
 from msgspec import Struct
 
+from smeg.commands.routes import Trace
 from smeg.errors import Problem
 from smeg.model.host_setup.host_plan import Filter, HostSettings
 from smeg.model.host_setup.kernel_routing import Network
@@ -23,6 +24,14 @@ class StaleInterfacesFound(Struct, frozen=True):
     """The interfaces of an earlier daemon, whose nftables tables are to be removed with them."""
 
     names: frozenset[str]
+
+
+class RoutePredicted(Struct, frozen=True):
+    """The answer to `why`, for the Host actor to verify against the kernel's routes. Its `Reply` has the verified
+    trace, or the problem that has prevented the check."""
+
+    request_id: int
+    trace: Trace
 
 
 class ForwardingNeeded(Struct, frozen=True):

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import zmq
 
-from actors.control.actor import LOADING_TIMEOUT, ControlActor
+from actors.control.actor import LOADING_TIMEOUT, VERIFY_TIMEOUT_SECONDS, ControlActor
 from actors.runtime.address import ActorKind, CurrentMessage
 from actors.runtime.virtual import VirtualRuntime
 from actors.runtime.wiring import ActorRegistry
@@ -55,11 +55,12 @@ class Control:
             self.actor.handle(message, now)
         self.actor.settle(now)
 
-    def send(self, command: str) -> None:
-        self._client.send(encode_request(Command(command, {"mesh": "home"})))
+    def send(self, command: str, **arguments: str) -> list[Message]:
+        """Returns the messages for other actors."""
+        self._client.send(encode_request(Command(command, arguments or {"mesh": "home"})))
         assert self.actor._server is not None
         assert self.actor._server.socket.poll(TIMEOUT_MS)
-        self.actor.settle(0.0)
+        return list(self.actor.settle(0.0))
 
     def answer(self) -> Any:
         assert self._client.poll(TIMEOUT_MS)
@@ -136,6 +137,37 @@ def test_members_that_do_not_load_in_time_are_an_error(control: Control) -> None
     assert control.defers
     control.tell(m.Tick(), now=LOADING_TIMEOUT)
     assert control.answer().code == "mesh-not-ready"
+
+
+def ask_why(control: Control) -> m.RoutePredicted:
+    control.tell(MEMBERS, STARTED, APPLIED)
+    (request,) = control.send("why", destination="192.0.2.1")
+    assert isinstance(request, m.RoutePredicted)
+    return request
+
+
+def test_why_answers_with_what_the_host_actor_has_verified(control: Control) -> None:
+    request = ask_why(control)
+    control.tell(m.Reply(request.request_id, {**request.trace, "interface": "eth0"}))
+    assert control.answer() == {**request.trace, "interface": "eth0"}
+
+
+def test_why_gives_the_prediction_and_the_reason_if_the_kernel_cannot_be_asked(control: Control) -> None:
+    request = ask_why(control)
+    control.tell(m.Reply(request.request_id, problem=Problem("internal", "no netlink")))
+    note = "this is the expected route; the kernel could not confirm it: no netlink"
+    assert control.answer() == {**request.trace, "notes": [note]}
+
+
+def test_why_gives_the_prediction_if_the_host_actor_is_stuck_or_restarts(control: Control) -> None:
+    request = ask_why(control)
+    assert control.actor.next_deadline() == VERIFY_TIMEOUT_SECONDS
+    control.tell(m.Tick(), now=VERIFY_TIMEOUT_SECONDS)
+    answer = control.answer()
+    assert "interface" not in answer
+    assert "could not confirm it: smeg-node did not finish in time" in answer["notes"][-1]
+    control.tell(m.Reply(request.request_id, request.trace))
+    assert control.state() == "active", "the late reply answers no other request"
 
 
 @pytest.fixture

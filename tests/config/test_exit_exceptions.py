@@ -7,12 +7,12 @@ from ipaddress import ip_network
 
 import pytest
 
-from actors.host.edges.exit_setting import read_exceptions
 from actors.host.plan import host_settings
 from actors.node.config_file import ConfigFile
 from actors.node.exit_overrides import advertise_exit, pause_exit, refused_exception_problems, use_exit
 from smeg.config.configuration import parse
 from smeg.edges.disk.exit_override import encode_exit_override, parse_exit_override
+from smeg.edges.exit_setting import read_exceptions
 from smeg.errors import LocalError
 from smeg.model.routes.exit_choice import ExitExceptions
 

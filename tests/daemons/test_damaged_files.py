@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from actors.host.packet_path import KILL_SWITCH_CHAIN
 from scenarios.real.hosts import World
+from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN
 from tests.edges.damages import damage
 from tests.helpers.nodes import Node, left_over, start_mesh, wait_for, wait_for_value
 

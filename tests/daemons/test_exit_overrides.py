@@ -6,8 +6,8 @@ from functools import partial
 
 import pytest
 
-from actors.host.packet_path import KILL_SWITCH_CHAIN
 from scenarios.real.hosts import World
+from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN
 from tests.helpers.nodes import Node, all_at_once, start_mesh
 
 pytestmark = pytest.mark.slow

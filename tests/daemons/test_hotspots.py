@@ -167,4 +167,4 @@ def test_the_command_that_why_prints_lets_a_hotspot_in(home: Home) -> None:
         assert f"`smeg-cli share {subnet} --both-ways`" in printed
         home.laptop.cli("share", subnet, "--both-ways")
     home.wait_until_all_are_reached_by(home.stranger)
-    assert "excluded_lans" not in home.laptop.call("why", destination="nas")
+    assert home.laptop.call("why", destination="nas")["excluded_lans"] == []

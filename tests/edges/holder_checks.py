@@ -13,13 +13,12 @@ from actors.host.edges.kill_switch import remove_kill_switch
 from actors.host.edges.owned_tables import OwnedTables
 from actors.host.edges.table_holder import parse_copy_name, table_handles
 from actors.host.edges.tables import Tables
-from actors.host.packet_path import KILL_SWITCH_CHAIN
 from scenarios.real.hosts import HOME
 from smeg.acl.nft_table import TARGETS_CHAIN, open_filter
 from smeg.edges.firewalls.nftables import replacement_script
 from smeg.edges.system.other_process import OtherProcess, is_busy
 from smeg.model.host_setup.host_plan import Filter
-from smeg.model.host_setup.nft_text import TABLE, chain
+from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN, TABLE, chain
 from tests.edges.crowded import crowded, without_descriptors
 from tests.edges.keeper_checks import sh
 from tests.helpers.nodes import wait_for, wait_for_value

@@ -11,19 +11,19 @@ from itertools import product
 from pathlib import Path
 from random import Random
 
-from actors.host.edges.kill_switch import is_kill_switch_on, rearm_kill_switch, remove_kill_switch
+from actors.host.edges.kill_switch import rearm_kill_switch, remove_kill_switch
 from actors.host.edges.reconciler import HostReconciler
 from actors.host.edges.sysctl_manager import SysctlManager
 from actors.host.layout import GLOBAL_FORWARDING
 from actors.host.outcome import ApplyResult
-from actors.host.packet_path import KILL_SWITCH_CHAIN
 from scenarios.real.sysctls import add_namespace
+from smeg.cli.network.kill_switch import is_kill_switch_on
 from smeg.config.configuration import Config
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.errors import LocalError
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.kernel_routing import UNMARKED_TABLE
-from smeg.model.host_setup.nft_text import TABLE
+from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN, TABLE
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import LocalShares

@@ -11,11 +11,12 @@ from actors.host.forwarding import forwarding_sysctl
 from actors.host.ipv6_rules import ipv6_rules
 from actors.host.layout import GLOBAL_FORWARDING
 from actors.host.meshes import HostMeshes
-from actors.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN
+from actors.host.packet_path import EXIT_CHAINS
 from smeg import messages as m
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan, HostSettings
 from smeg.model.host_setup.kernel_routing import MAIN_TABLE, METRIC
+from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share

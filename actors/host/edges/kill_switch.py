@@ -1,25 +1,28 @@
-"""Inspects, removes and restores the kill switch while no daemon runs. The exit node setting is not changed.
+"""Removes and restores the kill switch while no daemon runs. The exit node setting is not changed.
 
 The kill switch has two halves: the nftables table that the daemon has saved, and policy routing rules, which survive a
-flush of nftables. `folder` is the state folder. All functions but `restore_after_boot` have to run as its owner.
+flush of nftables. `folder` is the state folder. `run_step` and `restore_after_boot` become its owner, and the
+other functions have to run as that user.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
-from actors.host.edges.exit_setting import with_exit_override
 from actors.host.edges.facts import read_facts
 from actors.host.edges.orphaned_holders import find_orphans, kill_orphan
 from actors.host.edges.reconciler import boot_script
 from actors.host.edges.routing import HostRouting
 from actors.host.edges.sysctl_manager import SysctlManager
-from actors.host.edges.tables import Tables, has_kill_switch, remove_exit_chains
+from actors.host.edges.tables import Tables, remove_exit_chains
 from actors.host.plan import host_settings, plan_host
 from smeg.config.configuration import Config
 from smeg.edges.disk.files import store_errors, sync_folder
 from smeg.edges.disk.saved_kill_switch import (
+    KillSwitchStep,
     SavedKillSwitch,
     delete_kill_switch,
     is_kill_switch_saved,
@@ -29,7 +32,8 @@ from smeg.edges.disk.saved_kill_switch import (
 from smeg.edges.disk.shares_file import load_shares
 from smeg.edges.disk.state_files import KILL_SWITCH, LIFTED_KILL_SWITCH, StateFile
 from smeg.edges.disk.symlinks import refuse_link
-from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS
+from smeg.edges.exit_setting import with_exit_override
+from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, has_kill_switch
 from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.interfaces import mesh_interfaces
@@ -39,14 +43,25 @@ from smeg.model.host_setup.host_plan import HostSettings
 from smeg.problems.host import KILL_SWITCH_NOT_REMOVED
 from smeg.util.replacing import replace
 
-LIFTED_FILE = LIFTED_KILL_SWITCH.name
+_LIFTED_FILE = LIFTED_KILL_SWITCH.name
 """The name of the saved table while the kill switch is *lifted* (temporarily off). A boot does not load it."""
 
 
-def is_kill_switch_on() -> bool:
-    """Whether the kernel has a kill switch, as far as this user may see. Raises `LocalError`."""
-    with closing(RouteSocket()) as ip:
-        return has_kill_switch() or HostRouting(ip).has_kill_switch()
+def run_step(step: KillSwitchStep, folder: Path, read_config: Callable[[], Config]) -> bool:
+    """Take a step for `smeg-cli`. Returns whether it has lifted or rearmed the kill switch. Raises `LocalError`.
+
+    Turning the kill switch off reads no configuration, so that it works with an invalid one."""
+    work: Callable[[], bool | None]
+    match step:
+        case "lift":
+            work = partial(lift_kill_switch, folder)
+        case "remove":
+            work = partial(remove_kill_switch, folder)
+        case "rearm":
+            work = partial(rearm_kill_switch, read_config())
+        case "restore-routing":
+            work = partial(restore_routing, read_config())
+    return as_owner(folder, lambda: bool(work()), result=bool)
 
 
 def remove_kill_switch(folder: Path) -> None:
@@ -75,12 +90,12 @@ def remove_kill_switch(folder: Path) -> None:
 
 def lift_kill_switch(folder: Path) -> bool:
     """Turn off the kill switch, and keep its saved table. Returns whether there was one. Raises `LocalError`."""
-    was_saved = _rename_if_exists(folder / KILL_SWITCH.name, folder / LIFTED_FILE)
+    was_saved = _rename_if_exists(folder / KILL_SWITCH.name, folder / _LIFTED_FILE)
     try:
         remove_kill_switch(folder)
     except LocalError:
         if was_saved and has_kill_switch():  # It is still on, so the next boot has to restore it.
-            _rename_if_exists(folder / LIFTED_FILE, folder / KILL_SWITCH.name)
+            _rename_if_exists(folder / _LIFTED_FILE, folder / KILL_SWITCH.name)
         raise
     return was_saved
 
@@ -90,7 +105,7 @@ def rearm_kill_switch(config: Config) -> bool:
     folder = config.state_dir
     was_lifted = is_kill_switch_saved(folder, LIFTED_KILL_SWITCH)
     _load_table(config, LIFTED_KILL_SWITCH if was_lifted else KILL_SWITCH)
-    return _rename_if_exists(folder / LIFTED_FILE, folder / KILL_SWITCH.name)
+    return _rename_if_exists(folder / _LIFTED_FILE, folder / KILL_SWITCH.name)
 
 
 def restore_routing(config: Config) -> None:

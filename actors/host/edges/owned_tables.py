@@ -15,12 +15,11 @@ from contextlib import suppress
 
 from actors.host.edges import table_holder
 from actors.host.edges.orphaned_holders import find_orphans, kill_orphan
-from actors.host.packet_path import KILL_SWITCH_CHAIN
 from smeg.acl.nft_table import TARGETS_CHAIN
 from smeg.edges.system.interfaces import MESH_PREFIX, mesh_interfaces
 from smeg.edges.system.other_process import OtherProcess
 from smeg.model.host_setup.host_plan import Filter
-from smeg.model.host_setup.nft_text import TABLE, changed_elements, table_body, table_name
+from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN, TABLE, changed_elements, table_body, table_name
 
 _GUARD_CHAINS = (KILL_SWITCH_CHAIN, TARGETS_CHAIN)
 """A table with one of these chains always gets a copy."""

@@ -12,10 +12,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from pathlib import Path
 
-from actors.host.edges import tables
 from actors.host.edges.facts import read_facts
 from actors.host.edges.routing import HostRouting
 from actors.host.edges.sysctl_manager import ChangeCallback, SysctlManager
+from actors.host.edges.tables import Tables
 from actors.host.outcome import ApplyResult
 from smeg.edges.disk.saved_kill_switch import (
     SavedKillSwitch,
@@ -23,7 +23,7 @@ from smeg.edges.disk.saved_kill_switch import (
     is_kill_switch_saved,
     save_kill_switch,
 )
-from smeg.edges.firewalls.nftables import replacement_script
+from smeg.edges.firewalls.nftables import has_kill_switch, replacement_script
 from smeg.edges.firewalls.opening import Firewalls
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.rtnetlink import RouteSocket
@@ -43,7 +43,7 @@ class HostReconciler:
         self._saved_for_boot: tuple[Filter | None, ExitOverride] | None = None
         self._sysctls = SysctlManager(state_folder, on_sysctl_change)
         self._firewalls = Firewalls()
-        self.tables = tables.Tables()
+        self.tables = Tables()
         self._ip = RouteSocket()
         self._routing = HostRouting(self._ip)
 
@@ -79,7 +79,7 @@ class HostReconciler:
             sysctl_problem = self._sysctls.restore_all_except(plan.sysctls)
         routing_problems = self._routing.apply(plan, interfaces)  # Step 3.
         sysctl_problem = self._sysctls.ensure(plan.sysctls, plan.persistent_sysctls) or sysctl_problem  # Step 4.
-        has_unwanted_kill_switch = bool(error) and not plan.has_kill_switch and tables.has_kill_switch()
+        has_unwanted_kill_switch = bool(error) and not plan.has_kill_switch and has_kill_switch()
         sysctls = self._sysctls.read(_interface_names(facts))
         blocked_openings = self._firewalls.ensure(plan.openings, interfaces, manage=opens_firewalls)
         return ApplyResult(

@@ -99,10 +99,6 @@ class HostRouting:
                 if _is_interface_rule(rule) or rule.priority == DEVICE_RULE:
                     self._ip.remove_rule(rule)
 
-    def has_kill_switch(self) -> bool:
-        """Whether the kill switch's unreachable route exists. Raises `LocalError`."""
-        return any(route.kind == "unreachable" for route in self._ip.routes(6))
-
     def _ensure_sink_interface(self) -> None:
         if self._ip.find_link(SINK_INTERFACE) is None:
             for kind in _SINK_LINK_KINDS:

@@ -10,19 +10,24 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from actors.host.edges.owned_tables import OwnedTables
-from actors.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN
+from actors.host.packet_path import EXIT_CHAINS
 from smeg.acl.nft_table import FORWARD_CHAIN, TARGETS_CHAIN, closed_filter, pausing_filter
 from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, has_chain, removal_script
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.errors import translate_errors
 from smeg.model.host_setup.host_plan import Filter
-from smeg.model.host_setup.nft_text import TABLE, changed_elements, table_body, table_name
+from smeg.model.host_setup.nft_text import (
+    LEGACY_EXIT_TABLE,
+    LEGACY_KILL_SWITCH_CHAIN,
+    TABLE,
+    changed_elements,
+    table_body,
+    table_name,
+)
 from smeg.model.settings.enforced_rules import FallbackPolicy
 
-_LEGACY_EXIT_TABLE = "smeg-exit"
 _LEGACY_EXIT_NODE_TABLE = "smeg-offer"
-_LEGACY_KILL_SWITCH_CHAIN = "last"
 _ABSENT = ""  # As the body of a table, this removes the table.
 _REWRITE_TEST = "table inet smeg-test-of-rewriting { chain test { ip daddr set ip daddr & 0.0.0.255 | 192.0.2.0; }; }"
 
@@ -167,25 +172,17 @@ def fallback_filtering(interface: str) -> FallbackPolicy:
         return FallbackPolicy.UNKNOWN
 
 
-def has_kill_switch() -> bool:
-    """Whether a table in the kernel has a kill switch, as far as this user may see."""
-    try:
-        return has_chain(TABLE, KILL_SWITCH_CHAIN) or has_chain(_LEGACY_EXIT_TABLE, _LEGACY_KILL_SWITCH_CHAIN)
-    except OSError:
-        return False
-
-
 def remove_exit_chains() -> str:
     """Remove the chains for using an exit node from the main table. Returns an error message, which is empty on
     success. Raises `LocalError` if the chains cannot be queried."""
     with translate_errors("read the nftables tables", "the kernel"):
         chains = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if has_chain(TABLE, name)]
-        has_legacy_table = has_chain(_LEGACY_EXIT_TABLE, _LEGACY_KILL_SWITCH_CHAIN)
+        has_legacy_table = has_chain(LEGACY_EXIT_TABLE, LEGACY_KILL_SWITCH_CHAIN)
 
     commands = [f"flush {chain}\n" for chain in chains]
     commands += [f"delete {chain}\n" for chain in chains]
     if has_legacy_table:
-        commands.append(removal_script("inet", _LEGACY_EXIT_TABLE))
+        commands.append(removal_script("inet", LEGACY_EXIT_TABLE))
     if not commands:
         return ""
     return run(["nft", "-f", "-"], "".join(commands)).error
@@ -195,6 +192,6 @@ def _legacy_removals(interfaces: Iterable[str], include_host_tables: bool) -> st
     """An `nft` script that removes the legacy tables, unless a mesh now has a table of that name."""
     tables = [(family, table_name(interface)) for interface in sorted(interfaces) for family in ("ip", "ip6")]
     if include_host_tables:
-        host_tables = {_LEGACY_EXIT_TABLE, _LEGACY_EXIT_NODE_TABLE} - mesh_interfaces()
+        host_tables = {LEGACY_EXIT_TABLE, _LEGACY_EXIT_NODE_TABLE} - mesh_interfaces()
         tables += [("inet", name) for name in sorted(host_tables)]
     return "".join(removal_script(*table) for table in tables)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from smeg.cli.daemon.process import node_service, require_root
-from smeg.cli.network.kill_switch import remove_kill_switch_as_owner
+from smeg.cli.network.kill_switch import change_kill_switch
 from smeg.cli.program import show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.configuring import config_or_defaults
@@ -23,7 +23,7 @@ def remove(settings: CliSettings) -> None:
     for service in filter(None, (api_service(), sso_service())):
         service.remove()
     removed = node_service().remove()
-    remove_kill_switch_as_owner(config_or_defaults().state_dir)
+    change_kill_switch("remove", config_or_defaults().state_dir)
     message = (
         "stopped smeg-node and its other services; none starts at boot" if removed else "the service was not installed"
     )

@@ -52,7 +52,7 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
 
 def _show_path_and_lans(result: Trace) -> None:
     show_path(result)
-    for lan in result.get("excluded_lans", ()):
+    for lan in result["excluded_lans"]:
         remedy = f"`smeg-cli share {lan} --both-ways`"
         print_labelled("note", f"other machines in {lan} reach members and shared subnets only after {remedy}", "cyan")
 

@@ -1,26 +1,55 @@
-"""Detects and removes the kill switch while smeg-node is not running.
+"""Detects and changes the kill switch while smeg-node is not running.
 
 A host that uses an exit node blocks direct internet traffic, and that firewall table outlives the daemon.
+The code that changes it is the Host actor's, so `smeg-node --kill-switch` makes each change.
 """
 
 from __future__ import annotations
 
+import json
 import os
+from contextlib import closing
 from pathlib import Path
 
-from actors.host.edges.exit_setting import with_exit_override
-from actors.host.edges.kill_switch import LIFTED_FILE, is_kill_switch_on, remove_kill_switch
 from smeg.cli.program import report
 from smeg.client.configuring import load_config
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import write_exit_override
 from smeg.edges.disk.files import remove_file
+from smeg.edges.disk.saved_kill_switch import KillSwitchStep
+from smeg.edges.disk.state_files import LIFTED_KILL_SWITCH
 from smeg.edges.disk.symlinks import refuse_links
+from smeg.edges.exit_setting import with_exit_override
+from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, has_kill_switch
+from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import is_down
+from smeg.edges.system.service import executable_path
+from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
 from smeg.model.routes.exit_choice import ANY_EXIT_USE, ExitOverride
 from smeg.util.replacing import replace
+
+_STEP_SECONDS = 4 * TIMEOUT_SECONDS  # A step may run `nft` several times.
+
+
+def is_kill_switch_on() -> bool:
+    """Whether the kernel has the kill switch's table or its route, as far as this user may see. Raises `LocalError`."""
+    with closing(RouteSocket()) as ip:
+        return has_kill_switch() or any(route.kind == "unreachable" for route in ip.routes(6))
+
+
+def change_kill_switch(step: KillSwitchStep, state_folder: Path, config_text: str = "") -> bool:
+    """Returns whether the step has lifted or rearmed the kill switch. Only `rearm` and `restore-routing` need the
+    configuration. Raises `LocalError`."""
+    command = [str(executable_path()), f"--kill-switch={step}", f"--state-dir={state_folder}"]
+    result = run(command, config_text, _STEP_SECONDS)
+    if not result.worked:
+        raise LocalError("internal", f"smeg-node could not change the kill switch: {result.error}", "try again")
+    answer = json.loads(result.output)
+    if "problem" in answer:
+        raise LocalError(**answer["problem"])
+    return bool(answer["changed"])
 
 
 def warn_of_kill_switch() -> None:
@@ -38,7 +67,9 @@ def stop_using_exit(config_file: Path | None) -> bool:
     if os.geteuid() != 0:
         message = "smeg-node is not running, and only root can change this host"
         raise LocalError("needs-root", message, "run this as root")
-    return as_owner(config.state_dir, lambda: _turn_off(config), result=bool)
+    changed = as_owner(config.state_dir, lambda: _turn_off(config), result=bool)
+    change_kill_switch("remove", config.state_dir)
+    return changed
 
 
 def _turn_off(config: Config) -> bool:
@@ -48,11 +79,5 @@ def _turn_off(config: Config) -> bool:
     # `turned_off` is the value of the configuration key `exitUse` to override. It may change, so use a wildcard.
     after = ExitOverride(use=False, offer=before.offer, turned_off=ANY_EXIT_USE)
     write_exit_override(state_folder, after)
-    remove_file(state_folder / LIFTED_FILE)  # The nftables table that `down --direct` has set aside for `up`.
-    remove_kill_switch(state_folder)
+    remove_file(state_folder / LIFTED_KILL_SWITCH.name)  # The table that `down --direct` has set aside for `up`.
     return replace(config, exit=after).exit_in_force != replace(config, exit=before).exit_in_force
-
-
-def remove_kill_switch_as_owner(state_folder: Path) -> None:
-    """Remove the kill switch until smeg-node runs again, acting as the state folder's owner. Raises `LocalError`."""
-    as_owner(state_folder, lambda: remove_kill_switch(state_folder), result=object)

@@ -15,12 +15,11 @@ from pathlib import Path
 
 import click
 
-from actors.host.edges.exit_setting import with_exit_override
-from actors.host.edges.kill_switch import is_kill_switch_on, lift_kill_switch, rearm_kill_switch, restore_routing
 from smeg.cli.daemon.process import node_service, require_root
+from smeg.cli.network.kill_switch import change_kill_switch, is_kill_switch_on
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.client.configuring import config_or_defaults, load_config
+from smeg.client.configuring import config_or_defaults, find_config_text, load_config
 from smeg.client.dependents import dependency_warnings, last_provider_warnings
 from smeg.commands.members import MEMBERS, MemberList
 from smeg.commands.meshes import LIST_MESHES, MeshRow
@@ -29,6 +28,7 @@ from smeg.config.configuration import Config
 from smeg.edges.disk.files import ensure_private_folder, store_errors, sync_folder, write_file
 from smeg.edges.disk.lock import LOCK_FILE, is_locked
 from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved
+from smeg.edges.exit_setting import with_exit_override
 from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import DOWN, MARKERS, SOCKET, is_daemon_of_machine, is_down
@@ -98,7 +98,7 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
     if keep_block:
         changed |= _rearm_kill_switch(config)
     elif lifts_kill_switch:
-        changed |= as_owner(config.state_dir, lambda: lift_kill_switch(config.state_dir), result=bool)
+        changed |= change_kill_switch("lift", config.state_dir)
     _report_down(settings, config, changed=changed, warnings=warnings)
 
 
@@ -139,10 +139,10 @@ def undo_down() -> None:
 def _rearm_kill_switch(config: Config) -> bool:
     """Restore a kill switch that `down` has lifted. Returns whether there was one. Raises `LocalError` if its nftables
     table cannot be loaded."""
-    folder = config.state_dir
-    changed = as_owner(folder, lambda: rearm_kill_switch(config), result=bool)
+    _, config_text = find_config_text(None)
+    changed = change_kill_switch("rearm", config.state_dir, config_text)
     try:
-        as_owner(folder, lambda: restore_routing(config), result=object)
+        change_kill_switch("restore-routing", config.state_dir, config_text)
     except LocalError as error:
         report("warning", f"the kill switch's routing rules are incomplete: {error.problem.message}")
     return changed

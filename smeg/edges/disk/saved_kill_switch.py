@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import re
 from pathlib import Path
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from smeg.edges.disk.exit_override import encode_exit_override, parse_exit_override
 from smeg.edges.disk.loader import load, remove, save
@@ -18,6 +18,8 @@ from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.storage.damage import Damage
 from smeg.util.replacing import replace
 
+KillSwitchStep = Literal["lift", "remove", "rearm", "restore-routing"]
+"""What `smeg-node --kill-switch` does for `smeg-cli` while no daemon runs."""
 _COMMENT = b"# exit.json: "
 _TABLE = re.compile(r"^table inet \S+ \{\n[^\0]*\}\s*\Z", re.MULTILINE)
 

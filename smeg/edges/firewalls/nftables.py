@@ -14,6 +14,7 @@ from contextlib import closing
 from smeg.edges.netlink.host_watch import nftables_generation
 from smeg.edges.netlink.requests import GET, NETLINK_NETFILTER, Netlink, text_attribute
 from smeg.edges.system.commands import run
+from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN, LEGACY_EXIT_TABLE, LEGACY_KILL_SWITCH_CHAIN, TABLE
 
 _LOAD_COMMAND = ("nft", "-f", "-")
 _ELEMENT_COUNT = re.compile(r"[ \t]*# count \d+")
@@ -52,6 +53,14 @@ def has_chain(table: str, name: str) -> bool:
     """Whether an `inet` table has this chain. Uses netlink, as `nft` may be what has failed. Raises `OSError`."""
     names = text_attribute(_NFTA_TABLE_NAME, table) + text_attribute(_NFTA_CHAIN_NAME, name)
     return _object_exists(_NFT_MSG_GETCHAIN, "inet", names)
+
+
+def has_kill_switch() -> bool:
+    """Whether a table in the kernel has a kill switch, as far as this user may see."""
+    try:
+        return has_chain(TABLE, KILL_SWITCH_CHAIN) or has_chain(LEGACY_EXIT_TABLE, LEGACY_KILL_SWITCH_CHAIN)
+    except OSError:
+        return False
 
 
 def _object_exists(request: int, family: str, names: bytes) -> bool:

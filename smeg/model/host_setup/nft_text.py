@@ -36,6 +36,10 @@ NO_HOOK = ""
 
 TABLE = "smeg-packet-path"
 """Longer than any interface name, so it cannot collide with the access rule tables, which are named after those."""
+KILL_SWITCH_CHAIN = "exit_keeping_in"
+LEGACY_EXIT_TABLE = "smeg-exit"
+"""Releases up to 1.2 leave their kill switch in this table."""
+LEGACY_KILL_SWITCH_CHAIN = "last"
 
 
 def table_name(interface: str) -> str:

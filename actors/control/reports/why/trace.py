@@ -2,7 +2,7 @@
 
 Within a mesh, the hops follow the path to a member (`actors/control/reports/paths/path_reports.py`). Beyond it they
 follow a route (`actors/control/reports/routes/route_reports.py`). No packet is sent: this is the intended path, which
-`actors/control/edges/trace_check.py` compares with the kernel's route lookup. In a `MeshView`, `plan` is the WireGuard
+`actors/host/edges/trace_check.py` compares with the kernel's route lookup. In a `MeshView`, `plan` is the WireGuard
 configuration, and `table` has the members by key. The `forecast` is a dry run of route selection.
 """
 
@@ -436,8 +436,9 @@ def _step(mesh: str, at: str, to: str, reason: str) -> Step:
 
 def _empty_trace(to: str, name: str = "") -> Trace:
     return Trace(
-        destination=to, name=name, reached=True, steps=[], problem="", tried=[], endpoints=[], addresses=[to], notes=[]
-    )
+        destination=to, name=name, reached=True, steps=[], problem="", tried=[], endpoints=[], addresses=[to], notes=[],
+        excluded_lans=[],
+    )  # fmt: skip
 
 
 def _latency_clause(view: MeshView, relay: NodeKey) -> str:

@@ -5,9 +5,8 @@ from __future__ import annotations
 from contextlib import closing
 from ipaddress import ip_address, ip_network
 
-from actors.control.reports.why.lans import excluded_lans
 from actors.host.edges.facts import read_facts
-from actors.host.forwarding import forwarding_sysctl
+from actors.host.forwarding import excluded_lans, forwarding_sysctl
 from actors.host.layout import GLOBAL_FORWARDING
 from actors.host.misrouting import explain_route, resolve_route
 from smeg.commands.routes import Step, Trace
@@ -15,7 +14,7 @@ from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.edges.wireguard.rtnetlink import RouteSocket
-from smeg.errors import LocalError, Problem
+from smeg.errors import Problem
 from smeg.model.host_setup.host_plan import HostFacts
 from smeg.model.host_setup.kernel_routing import SINK_INTERFACE, Packet, RouteLookup
 from smeg.model.routes.route_policy import RoutePolicy
@@ -24,15 +23,8 @@ from smeg.util.replacing import replace
 
 
 def verify_with_kernel(predicted: Trace, policy: RoutePolicy) -> Trace:
-    """Add the kernel's result. If packets do not enter a mesh as predicted, show the real first hop and the cause."""
-    try:
-        return _verify(predicted, policy)
-    except (OSError, LocalError) as error:
-        note = f"this is the expected route; the kernel could not confirm it: {error}"
-        return {**predicted, "notes": [*predicted["notes"], note]}
-
-
-def _verify(predicted: Trace, policy: RoutePolicy) -> Trace:
+    """Add the kernel's result. If packets do not enter a mesh as predicted, show the real first hop and the cause.
+    Raises `OSError` and `LocalError`."""
     # The first address is the destination itself. Any other is its IPv4 address, whose problems are only notes.
     (packet, lookup), *other_lookups = (resolve_route(ip_address(each), look_up) for each in predicted["addresses"])
     interface = without_surrogates(lookup.interface)
@@ -46,8 +38,7 @@ def _verify(predicted: Trace, policy: RoutePolicy) -> Trace:
     leaves_directly = lookup.kind == "unicast" and not _enters_mesh(lookup) and not ends_at_kill_switch
     if is_for_mesh:
         trace["notes"] += (str(_explain(sample, route)) for sample, route in other_lookups if not _enters_mesh(route))
-        if lans := list(excluded_lans(_facts_with_forwarding(), policy)):
-            trace["excluded_lans"] = list(map(str, lans))
+        trace["excluded_lans"] = list(map(str, excluded_lans(_facts_with_forwarding(), policy)))
     elif leaves_directly:
         trace["notes"].insert(0, _describe_hop(lookup))
     return trace
