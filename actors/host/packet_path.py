@@ -7,7 +7,7 @@
 | 3. translate | 1:1 NAT of *mapped subnets* and service addresses; `_redirect_*` for DNS | the same, after step 4 |
 | 4. mark | `_mark_arriving` | `_mark_own` |
 | 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
-| 6. filter | `_filter_for_exit`, `_filter`, `_count_traffic`; `rules_filter.py` | also `_reset_captured` |
+| 6. filter | `_filter_for_exit`, `_filter`, `_count_traffic`; `smeg/acl/nft_table.py` | also `_reset_captured` |
 | 7. translate | `_translate_sources` | the same |
 | 8. kill switch | `_kill_switch`: nothing bypasses the exit node. | the same, and `loops.py` against tunnel loops |
 

@@ -312,10 +312,9 @@ class RoutingTable(Scheduled):
 
     def _check_advertisements(self, routed: RoutedMesh, now: float) -> Mapping[NodeKey, Advertisements]:
         """Check the members' advertisements again. Returns the usable ones of each member whose set has changed."""
-        received = routed.received
-        policy_with_exit_id = received.resolve_exit(routed.policy)  # The configuration may give the exit node's name.
-        received.find_loops(policy_with_exit_id, self._policy.is_chained_exit)  # `update` ignores those that loop.
-        return received.update(policy_with_exit_id, self._mesh_prefixes, self._grant_in_own_mesh, self._wall(), now)
+        return routed.received.update(
+            routed.policy, self._policy.is_chained_exit, self._mesh_prefixes, self._grant_in_own_mesh, self._wall(), now
+        )
 
     def _suspend(self, routed: RoutedMesh) -> None:
         """Route nothing into a mesh in which this node's access has ended, so that other bridges take over."""

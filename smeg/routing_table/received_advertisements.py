@@ -2,7 +2,7 @@
 
 An advertisement counts if its author is a live member, every hop is signed by a certified member
 (`member_advertisements.py`), and the user's import filter accepts it. For default routes, the policy accepts only the
-configured exit node (`resolve_exit`), and no exit node that uses this one (`find_loops`).
+configured exit node (`_resolve_exit`), and no exit node that uses this one (`_find_loops`).
 
 A node that recovers from a failure may still advertise stale routes through other bridges, which could now form a loop.
 So those routes count only after the node has had time to withdraw them.
@@ -41,7 +41,7 @@ and that update takes time to spread."""
 class ReceivedAdvertisements:
     """The advertisements in the annexes of all members but `own`.
 
-    After a change, set `members` and `annexes`, then call `resolve_exit`, `find_loops` and `update` in this order."""
+    `update` applies a change of `members` or `annexes`."""
 
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self._mesh = mesh
@@ -71,7 +71,7 @@ class ReceivedAdvertisements:
                 self._recovered[node] = now + RECOVERY_DELAY
         self.pruned = pruned
 
-    def resolve_exit(self, policy: MeshPolicy) -> MeshPolicy:
+    def _resolve_exit(self, policy: MeshPolicy) -> MeshPolicy:
         """Resolve the policy's exit node to an id, store it in `configured_exit_id`, and return the new policy."""
         self.configured_exit_id = ""
         if not policy.exit:
@@ -102,8 +102,8 @@ class ReceivedAdvertisements:
         lacks_default_route = DEFAULT_ROUTE not in advertised(self.annexes[node])
         return is_pruned, lacks_default_route, node
 
-    def find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
-        """Update `chains` and `looping`. The next `update` ignores the looping exit nodes."""
+    def _find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
+        """Update `chains` and `looping`."""
         self.chains = self._chains_of_other_exits() if is_chained_exit else {}
 
         own_id = node_id(self._own)
@@ -123,10 +123,19 @@ class ReceivedAdvertisements:
         return chains
 
     def update(
-        self, policy: MeshPolicy, overlays: frozenset[IPv6Network], own_grant: GrantInOwnMesh, wall: int, now: float
+        self,
+        policy: MeshPolicy,
+        is_chained_exit: bool,
+        overlays: frozenset[IPv6Network],
+        own_grant: GrantInOwnMesh,
+        wall: int,
+        now: float,
     ) -> dict[NodeKey, Advertisements]:
         """Check all advertisers again. Returns the advertisements of the members for which they have changed.
         `overlays` are the prefixes of all own meshes, and `own_grant` looks up the permissions of their members."""
+        policy = self._resolve_exit(policy)  # The configuration may give the exit node's name.
+        self._find_loops(policy, is_chained_exit)
+
         changed: dict[NodeKey, Advertisements] = {}
         self._recovered = {node: at for node, at in self._recovered.items() if at > now}
         for node in sorted(authors(self.annexes, is_for_routes) | self._verified.keys()):

@@ -1,4 +1,4 @@
-"""TODO: describe. From `smeg.routing_table.path_vector`."""
+"""Defines a candidate route, which the routing table chooses from, and `routes` and `why` report on."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ from smeg.model.host_setup.kernel_routing import Address, Network
 from smeg.model.routes.candidate_routes import CandidateRoute
 from smeg.model.routes.exit_choice import USER_PREFIX
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE, is_part_of_default, part_of
-from smeg.util.wording import first_few
+from smeg.util.notation import first_few
 
 _BROADCAST = IPv4Address("255.255.255.255")
 _OUTSIDE_MESH = ""  # The `mesh` of a step that leads out of all meshes.
