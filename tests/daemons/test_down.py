@@ -17,6 +17,13 @@ from tests.helpers.nodes import ask_daemon, make_world, wait_for
 pytestmark = pytest.mark.slow
 
 AT_TERMINAL = "import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))"
+BREAK_DAEMON = """
+cp "$(command -v smeg-node)" intact
+printf '#!/bin/sh\\ncase "$1" in --kill-switch=*) exec %s/intact "$@";; esac\\nexit 1\\n' "$PWD" > broken
+chmod +x broken
+mount --bind broken "$(command -v smeg-node)"
+"""
+"""Replaces smeg-node by a program that still changes the kill switch, but fails as a daemon."""
 REBOOT = """
 nft flush ruleset
 ip link delete smeg_dead_end
@@ -115,8 +122,13 @@ def test_the_block_of_an_exit_is_lifted_only_on_request_and_is_back_before_the_d
     laptop.run(["sh", "-ec", "smeg-node --restore-block; smeg-node"])
     assert internet() == {True}, "a boot does not restore a block that is lifted"
 
-    # The daemon cannot start, so only `up` itself can have restored the block.
     laptop.run(["sh", "-c", 'mount --bind /bin/false "$(command -v smeg-node)"'])
+    assert cli(laptop, "up", status=1)["error"]["code"] == "internal"
+    laptop.run(["sh", "-c", 'umount "$(command -v smeg-node)"'])
+    assert cli(laptop, "status", status=1)["error"]["code"] == "down", "no daemon starts without the block"
+
+    # The daemon cannot start, so only `up` itself can have restored the block.
+    laptop.run(["sh", "-ec", BREAK_DAEMON])
     assert (cli(laptop, "up", status=1)["error"]["code"], internet()) == ("start-failed", {False})
     laptop.run(["nft", "flush", "ruleset"])
     assert internet() == {False}
