@@ -15,7 +15,7 @@ Hash rings assign each member a few *observers*, which monitor its heartbeats. W
 4. On each member, `member_states.py` marks the peer as pruned, and the other actors get `LivenessChanged`.
 5. When the peer is back, it learns that it was declared dead, and refutes that with a higher incarnation number.
 
-The fallback is a mesh-wide roll call ("refresh" in the docs) in numbered rounds, the epochs. `leader.py` starts each
-epoch, and `epochs.py` prunes a member that misses three in a row. `core.py` drives all these parts, and
-`smeg/model/timeouts.py` explains how a node that is short of CPU avoids false positives.
+The fallback is a mesh-wide roll call in numbered rounds, the epochs. `leader.py` starts each epoch, and `epochs.py`
+prunes a member that misses three in a row. `core.py` drives all these parts, and `smeg/model/timeouts.py` explains how
+a node that is short of CPU avoids false positives.
 """
