@@ -44,8 +44,8 @@ from smeg.model.settings.enforced_rules import (
     FallbackPolicy,
     differ_only_in_reports,
     enforcement_problems,
-    is_nft_missing,
 )
+from smeg.problems.nftables import NftError
 from smeg.util.core import Message
 from smeg.util.schedule import Schedule, Scheduled
 
@@ -66,7 +66,7 @@ class _Enforcement(NamedTuple):
     """The outcome of the last attempt to load the rules."""
 
     version: int = 0  # 0 if the mesh has no rules, or this node has lost them.
-    error: str = ""
+    error: NftError | None = None
     fallback: FallbackPolicy = FallbackPolicy.OPEN
     """The filtering that applies instead, if the rules could not be loaded."""
 
@@ -185,7 +185,7 @@ class _Mesh(Struct):
 
     def may_have_tunnels(self, failure: _Enforcement) -> bool:
         """Whether the interface may have tunnels although its table has failed to load."""
-        if is_nft_missing(failure.error):
+        if failure.error and failure.error.is_missing:
             return not self.needs_nftables
         is_filtered = failure.fallback in (FallbackPolicy.CLOSED, FallbackPolicy.EARLIER_RULES)
         return self.has_tunnels or is_filtered or not self.may_have_rules
@@ -256,7 +256,8 @@ class Rules(Scheduled):
                 mesh.report_at = None
                 mesh.reported = mesh.enforced
                 version, error, fallback = mesh.enforced
-                yield m.RulesEnforced(mesh.id, version, error, has_tunnels=fallback is not FallbackPolicy.NO_TUNNELS)
+                problem = error.text if error else ""
+                yield m.RulesEnforced(mesh.id, version, problem, has_tunnels=fallback is not FallbackPolicy.NO_TUNNELS)
 
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
         return {mesh.id: mesh.problems for mesh in self._meshes.values()}
@@ -329,7 +330,7 @@ class Rules(Scheduled):
 
         is_interim = loaded.number == 0  # The deny-all table of `_set_interface` has no sequence number.
         if loaded.error:
-            if is_interim and is_nft_missing(loaded.error):
+            if is_interim and loaded.error.is_missing:
                 return []  # Whether a host needs `nft` at all is decided when its rules are known.
             return self._on_failed(mesh, _Enforcement(loaded.version, loaded.error, loaded.fallback), now)
 
@@ -349,7 +350,7 @@ class Rules(Scheduled):
             fallback = before.fallback
         else:
             fallback = FallbackPolicy.EARLIER_RULES if before.version else FallbackPolicy.UNKNOWN
-        error = before.error or f"the attempt did not finish within {LOAD_SECONDS:g} s"
+        error = before.error or NftError(f"the attempt did not finish within {LOAD_SECONDS:g} s", has_timed_out=True)
         return self._on_failed(mesh, _Enforcement(mesh.version, error, fallback), now)
 
     def _on_failed(self, mesh: _Mesh, failure: _Enforcement, now: float) -> list[Message]:

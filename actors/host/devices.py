@@ -30,7 +30,7 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems.exits import DEVICE_EXIT_BLOCKED
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import DEVICE_DNS_UNUSABLE
-from smeg.problems.nftables import nft_remedy
+from smeg.problems.nftables import NftError, nft_remedy
 from smeg.util.replacing import replace
 
 
@@ -125,7 +125,7 @@ def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
     return "this host neither is an exit node nor uses one", DEFAULT_REMEDY
 
 
-def device_dns_problem(table_error: str) -> Problem:
+def device_dns_problem(table_error: NftError) -> Problem:
     message = f"this peer cannot answer the DNS queries of devices, because nftables rejected a table: {table_error}"
     return DEVICE_DNS_UNUSABLE.problem(message, nft_remedy(table_error))
 

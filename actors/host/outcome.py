@@ -25,7 +25,7 @@ from smeg.problems import host as kinds
 from smeg.problems.exits import RESOLVER_LINK_LOCAL
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE
-from smeg.problems.nftables import nft_remedy, owned_table_remedy
+from smeg.problems.nftables import NftError, nft_remedy, owned_table_remedy
 
 _SYSTEMD_RESOLVED_STUB = IPv4Address("127.0.0.53")
 
@@ -34,7 +34,7 @@ class ApplyResult(Struct, frozen=True):
     """The errors of applying a plan, each empty if that part has worked, and the resulting sysctls. The tables are
     those of nftables. `boot_problem` says why the kill switch could not be saved for the next boot."""
 
-    table_error: str = ""
+    table_error: NftError | None = None
     kill_switch_remains: bool = False
     """Whether the kill switch is still in the kernel although it is no longer wanted."""
     owned_table_error: str = ""
@@ -50,7 +50,7 @@ class ApplyResult(Struct, frozen=True):
 
     @property
     def is_worth_retrying(self) -> bool:
-        is_retryable = self.table_error and nft_remedy(self.table_error) != "nft_missing"
+        is_retryable = self.table_error and not self.table_error.is_missing
         return bool(is_retryable or self.boot_problem or self.routing_problems or self.blocked_openings)
 
 
@@ -93,7 +93,7 @@ class Outcome(Struct, frozen=True, dict=True):
         """The problems that make `smeg-cli exit use` fail."""
         applied = self.applied
         error = self.applied.table_error
-        if applied.kill_switch_remains:
+        if applied.kill_switch_remains and error:
             message = f"the kill switch could not be removed: {error}"
             yield kinds.KILL_SWITCH_NOT_REMOVED.problem(message, nft_remedy(error))
         if self.layout.has_kill_switch and error:
@@ -126,9 +126,9 @@ class Outcome(Struct, frozen=True, dict=True):
         if error and needs_nat:
             yield _nat_problem(error)
 
-        if error := self.applied.owned_table_error:
-            message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
-            yield kinds.TABLES_NOT_OWNED.problem(message, owned_table_remedy(error))
+        if why := self.applied.owned_table_error:
+            message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {why}"
+            yield kinds.TABLES_NOT_OWNED.problem(message, owned_table_remedy(why))
 
     def _sysctl_off_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
         forwarding = ForwardingPlan(self.layout, is_filtered=not self.applied.table_error)
@@ -190,6 +190,6 @@ class Outcome(Struct, frozen=True, dict=True):
         return self._sysctl_off_problem(mesh, family) or next(own, None)
 
 
-def _nat_problem(error: str) -> Problem:
+def _nat_problem(error: NftError) -> Problem:
     message = "this host cannot set up NAT for members, because nftables rejected a table"
     return kinds.NAT_NOT_LOADED.problem(f"{message}: {error}", nft_remedy(error))

@@ -12,6 +12,7 @@ from smeg.errors import Problem
 from smeg.model.host_setup.host_plan import Filter, HostSettings
 from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.settings.enforced_rules import FallbackPolicy
+from smeg.problems.nftables import NftError
 
 
 class HostConfigured(Struct, frozen=True):
@@ -66,7 +67,7 @@ class FilterLoaded(Struct, frozen=True):
     mesh: str
     number: int
     version: int
-    error: str = ""
+    error: NftError | None = None
     fallback: FallbackPolicy = FallbackPolicy.OPEN
     """After an error: the filtering that is in effect instead of the rules."""
     guests: frozenset[IPv6Address] | None = None

@@ -1,6 +1,8 @@
-"""Maps the error output of `nft` to a remedy. All problems that `nft` can cause share these remedies."""
+"""Maps a failure of `nft` to a remedy. All problems that `nft` can cause share these remedies."""
 
 from __future__ import annotations
+
+from msgspec import Struct
 
 from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Severity
 
@@ -17,8 +19,6 @@ NFT_REMEDIES = {
     "host, run `sudo sysctl net.core.wmem_default=4194304`",
 }
 _REMEDY_BY_OUTPUT = {
-    "is not installed": "nft_missing",
-    "did not finish": "nft_slow",
     "Segmentation fault": "nft_crashes",
     "Message too long": "nft_too_long",
     "syntax error": "nft_refuses",
@@ -29,12 +29,27 @@ _OWNER_FLAG_UNSUPPORTED = ("libnftables", "syntax error", "not supported", "Inva
 """From the errors of a missing library, an old library and old kernels."""
 
 
+class NftError(Struct, frozen=True):
+    """Why a run of `nft` has failed."""
+
+    text: str
+    is_missing: bool = False
+    has_timed_out: bool = False
+
+    def __str__(self) -> str:
+        return self.text
+
+
 def nft_problem_kind(code: str, severity: Severity, meaning: str, **remedies: str) -> ProblemKind:
     return ProblemKind(code, severity, meaning, explains=(), **remedies, **NFT_REMEDIES)
 
 
-def nft_remedy(error: str) -> str:
-    return next((remedy for fragment, remedy in _REMEDY_BY_OUTPUT.items() if fragment in error), DEFAULT_REMEDY)
+def nft_remedy(error: NftError) -> str:
+    if error.is_missing:
+        return "nft_missing"
+    if error.has_timed_out:
+        return "nft_slow"
+    return next((remedy for fragment, remedy in _REMEDY_BY_OUTPUT.items() if fragment in error.text), DEFAULT_REMEDY)
 
 
 def owned_table_remedy(error: str) -> str:

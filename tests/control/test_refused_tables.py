@@ -15,7 +15,8 @@ from smeg.model.settings.enforced_rules import FallbackPolicy, enforcement_probl
 from smeg.model.tunnels.flow import MOVE_GRACE, Flow
 from smeg.model.tunnels.port import OffloadResult
 from smeg.problems.host import TABLES_NOT_OWNED
-from smeg.problems.nftables import owned_table_remedy
+from smeg.problems.nftables import NftError, owned_table_remedy
+from tests.host.outcomes import NO_NFT
 from tests.mesh.worlds import UntracedWorld
 from tests.relay.packets import ALICE, BOB, KEYS, ONE, B, data
 from tests.relay.port_bench import Bench
@@ -52,17 +53,17 @@ def status_with(world: World, problems: Iterable[Problem]) -> dict[str, Any]:
 def test_status_says_whom_the_host_lets_in(
     world: World, version: int, instead: FallbackPolicy, code: str, words: str
 ) -> None:
-    (problem,) = status_with(world, enforcement_problems(version, "Error: refused", instead))["problems"]
+    (problem,) = status_with(world, enforcement_problems(version, NftError("Error: refused"), instead))["problems"]
     assert problem["code"] == code
     assert words in problem["message"]
     assert problem["message"].endswith("Error: refused")
     assert "install" not in problem["hint"]
-    assert status_with(world, enforcement_problems(version, "", FallbackPolicy.OPEN))["healthy"]
+    assert status_with(world, enforcement_problems(version, None, FallbackPolicy.OPEN))["healthy"]
 
 
 def test_a_host_without_nftables_is_healthy_until_the_mesh_has_rules(world: World) -> None:
-    assert status_with(world, enforcement_problems(0, "nft is not installed", FallbackPolicy.OPEN))["healthy"]
-    (problem,) = status_with(world, enforcement_problems(1, "nft is not installed", FallbackPolicy.OPEN))["problems"]
+    assert status_with(world, enforcement_problems(0, NO_NFT, FallbackPolicy.OPEN))["healthy"]
+    (problem,) = status_with(world, enforcement_problems(1, NO_NFT, FallbackPolicy.OPEN))["problems"]
     assert "apt install nftables" in problem["hint"]
 
 

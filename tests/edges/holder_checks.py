@@ -37,7 +37,9 @@ def _holders() -> set[int]:
 
 
 def _load_both(tables: Tables) -> None:
-    assert tables.ensure_rules(MESH, ACL) + tables.ensure_main_table(KILL_SWITCH, [MESH]) + tables.owned.error == ""
+    assert tables.ensure_rules(MESH, ACL) is None
+    assert tables.ensure_main_table(KILL_SWITCH, [MESH]) is None
+    assert not tables.owned.error
 
 
 def _wait_until_idle(holder: int) -> None:
@@ -83,11 +85,11 @@ def the_next_daemon_replaces_one_copy_after_the_other() -> None:
     orphan = _orphan_of_a_crash()
     sh("nft flush ruleset")
     with closing(Tables()) as tables:
-        assert tables.ensure_rules(MESH, None) == ""
+        assert tables.ensure_rules(MESH, None) is None
         assert MESH not in table_handles(), "while the rules are unknown, the copy stays in force"
-        assert tables.ensure_main_table(KILL_SWITCH, [MESH]) == ""
+        assert tables.ensure_main_table(KILL_SWITCH, [MESH]) is None
         wait_for_value("the orphan's copies", lambda: _copies(orphan.pid), {MESH}, 10)
-        assert tables.ensure_rules(MESH, open_filter(MESH)) == ""
+        assert tables.ensure_rules(MESH, open_filter(MESH)) is None
         _wait_for_end(orphan)
         assert [_copies(each) for each in _holders()] == [{TABLE}]
 
@@ -104,7 +106,7 @@ def the_next_daemon_kills_an_orphan_that_hangs() -> None:
     orphan = _orphan_of_a_crash()
     os.kill(orphan.pid, signal.SIGSTOP)
     with closing(Tables()) as tables:
-        assert tables.ensure_main_table(KILL_SWITCH, [MESH]) == ""
+        assert tables.ensure_main_table(KILL_SWITCH, [MESH]) is None
         assert orphan.is_running, "it has the only copy of the ACL"
         _load_both(tables)
         assert not orphan.is_running

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from actors.host.outcome import ApplyResult, Outcome
 from smeg.errors import Problem
+from smeg.problems.nftables import NftError
 from tests.host.hosts import Case
 
-NO_NFT = "nft is not installed"
+NO_NFT = NftError("nft is not installed", is_missing=True)
 
 
 def outcome(case: Case, refused: str = "nothing", dns: Problem | None = None, **errors: object) -> Outcome:

@@ -10,13 +10,15 @@ import pytest
 from actors.acl.core import LATE_RULES_SECONDS, LOAD_SECONDS, Rules
 from smeg import messages as m
 from smeg.model.settings.enforced_rules import FallbackPolicy
+from smeg.problems.nftables import NftError
 from smeg.util.replacing import replace
 from tests.helpers.mesh_facts import facts_changed
+from tests.host.outcomes import NO_NFT
 from tests.mesh.admins_world import MESH, AdminsWorld
 
 INTERFACE = "smeg-home"
 GUEST = IPv6Address("fd00::9")
-NO_NFT = "nft is not installed"
+REFUSED = NftError("Error: refused")
 WITHOUT_GUESTS = 3
 
 
@@ -64,7 +66,9 @@ class Node:
         facts = self._facts[version]
         self.tell(replace(facts, members=replace(facts.members, guests=frozenset(guests))))
 
-    def load(self, error: str = "", fallback=FallbackPolicy.OPEN, wanted: m.FilterWanted | None = None) -> None:
+    def load(
+        self, error: NftError | None = None, fallback=FallbackPolicy.OPEN, wanted: m.FilterWanted | None = None
+    ) -> None:
         wanted = wanted or self.wanted
         self.tell(m.FilterLoaded(self.mesh, wanted.number, wanted.version, error, fallback, wanted.guests))
 
@@ -116,7 +120,7 @@ def test_a_change_of_the_rules_that_hangs_is_reported(versions, old: int, new: i
 @pytest.mark.parametrize(("is_new", "code"), [(True, "rules-closed"), (False, "rules-open")])
 def test_a_refusal_of_the_table_that_denies_all_is_reported(versions, is_new: bool, code: str) -> None:
     node = Node(versions, awaits_firewall=is_new)
-    node.load("Error: refused")
+    node.load(REFUSED)
     assert (node.codes, node.has_tunnels) == ([code], not is_new)
     node.load()
     assert (node.codes, node.has_tunnels) == ([], True)
@@ -126,7 +130,7 @@ def test_a_refusal_of_the_table_that_denies_all_is_reported(versions, is_new: bo
 def test_a_new_interface_whose_rules_are_refused_gets_tunnels_only_under_another_filter(versions, fallback) -> None:
     node = Node(versions, awaits_firewall=True)
     node.learn(1)
-    node.load("Error: refused", fallback)
+    node.load(REFUSED, fallback)
     assert node.has_tunnels == (fallback in (FallbackPolicy.CLOSED, FallbackPolicy.EARLIER_RULES))
 
 
@@ -158,7 +162,7 @@ def test_only_a_guest_waits_for_the_table_that_limits_her(versions) -> None:
     open_table = node.wanted
     node.learn(WITHOUT_GUESTS, [GUEST])
     node.load(wanted=open_table)
-    node.load("Error: refused")
+    node.load(REFUSED)
     node.wait(10 * LOAD_SECONDS)
     assert (node.has_tunnels, node.guests) == (True, set())
     node.load()

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable
 from actors.host.edges.owned_tables import OwnedTables
 from actors.host.packet_path import EXIT_CHAINS
 from smeg.acl.nft_table import FORWARD_CHAIN, TARGETS_CHAIN, closed_filter, pausing_filter
-from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, has_chain, removal_script
+from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, has_chain, nft_error, removal_script
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.errors import translate_errors
@@ -26,6 +26,7 @@ from smeg.model.host_setup.nft_text import (
     table_name,
 )
 from smeg.model.settings.enforced_rules import FallbackPolicy
+from smeg.problems.nftables import NftError
 
 _LEGACY_EXIT_NODE_TABLE = "smeg-offer"
 _ABSENT = ""  # As the body of a table, this removes the table.
@@ -33,7 +34,7 @@ _REWRITE_TEST = "table inet smeg-test-of-rewriting { chain test { ip daddr set i
 
 
 class Tables:
-    """The methods that change a table return an error message, which is empty on success. `close` has to be called."""
+    """The methods that change a table return None on success. `close` has to be called."""
 
     def __init__(self) -> None:
         self.owned = OwnedTables()
@@ -62,7 +63,7 @@ class Tables:
                 self._can_rewrite = result.worked
         return bool(self._can_rewrite)
 
-    def ensure_main_table(self, wanted: Filter | None, interfaces: Collection[str]) -> str:
+    def ensure_main_table(self, wanted: Filter | None, interfaces: Collection[str]) -> NftError | None:
         """Load the main table, or remove it if `wanted` is None. The same transaction removes the legacy tables of the
         host and of these mesh interfaces, once."""
         unmigrated = set(interfaces) - self._migrated
@@ -73,7 +74,7 @@ class Tables:
             self._is_host_migrated = True
         return error
 
-    def ensure_rules(self, interface: str, wanted: Filter | None, former_interface: str = "") -> str:
+    def ensure_rules(self, interface: str, wanted: Filter | None, former_interface: str = "") -> NftError | None:
         """Load an interface's access rules (None if unknown). `former_interface` is the one before a key rotation."""
         if wanted is None:
             return self._ensure_interim_rules(interface, former_interface)
@@ -82,28 +83,28 @@ class Tables:
             return error
         return self._remove_former(interface, former_interface)
 
-    def _remove_former(self, interface: str, former_interface: str) -> str:
+    def _remove_former(self, interface: str, former_interface: str) -> NftError | None:
         name = table_name(interface)
         former = table_name(former_interface)
         if not former_interface or self._replaced_by.get(former) == name:
-            return ""
+            return None
         error = self.remove_rules(former_interface)
         if not error:
             self._replaced_by[former] = name
         return error
 
-    def _ensure_interim_rules(self, interface: str, former_interface: str) -> str:
+    def _ensure_interim_rules(self, interface: str, former_interface: str) -> NftError | None:
         """While the rules are unknown, keep the last table, even a previous daemon's, or else deny all connections.
         A former interface that still has its own table stays under those rules."""
         name = table_name(interface)
         former = table_name(former_interface)
         if name not in self._loaded and self._is_in_kernel(name):
-            return ""
+            return None
         has_former_table = bool(former_interface) and self._table(former).exists()
         deny_all = closed_filter([interface] if has_former_table else [interface, former_interface])
         return self._load_rules(self._loaded.get(name, deny_all), interface, former_interface)
 
-    def _load_rules(self, wanted: Filter, interface: str, former_interface: str) -> str:
+    def _load_rules(self, wanted: Filter, interface: str, former_interface: str) -> NftError | None:
         name = table_name(interface)
         was_in_use = name in self._loaded or interface in self._maybe_in_use
         if not was_in_use or self._is_in_kernel(name):
@@ -129,11 +130,11 @@ class Tables:
             return True
         return table.exists() or self.owned.is_inherited(name)
 
-    def remove_rules(self, interface: str) -> str:
+    def remove_rules(self, interface: str) -> NftError | None:
         name = table_name(interface)
         return self._remove(name, removal_script("inet", name))
 
-    def _load(self, name: str, wanted: Filter, preamble: str = "") -> str:
+    def _load(self, name: str, wanted: Filter, preamble: str = "") -> NftError | None:
         """Load a table and its owned copy. `preamble` is an `nft` script for the same transaction."""
         before = self._loaded.get(name)
         table = self._table(name)
@@ -145,9 +146,9 @@ class Tables:
                 return error
         self._loaded[name] = wanted
         self.owned.ensure(name, wanted if wanted.has_owned_copy else None)
-        return ""
+        return None
 
-    def _remove(self, name: str, preamble: str) -> str:
+    def _remove(self, name: str, preamble: str) -> NftError | None:
         error = self._table(name).ensure(_ABSENT, preamble=preamble)
         self._loaded.pop(name, None)
         self.owned.ensure(name, None)
@@ -172,9 +173,8 @@ def fallback_filtering(interface: str) -> FallbackPolicy:
         return FallbackPolicy.UNKNOWN
 
 
-def remove_exit_chains() -> str:
-    """Remove the chains for using an exit node from the main table. Returns an error message, which is empty on
-    success. Raises `LocalError` if the chains cannot be queried."""
+def remove_exit_chains() -> NftError | None:
+    """Remove the chains for using an exit node from the main table. Raises `LocalError` if it cannot be queried."""
     with translate_errors("read the nftables tables", "the kernel"):
         chains = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if has_chain(TABLE, name)]
         has_legacy_table = has_chain(LEGACY_EXIT_TABLE, LEGACY_KILL_SWITCH_CHAIN)
@@ -184,8 +184,8 @@ def remove_exit_chains() -> str:
     if has_legacy_table:
         commands.append(removal_script("inet", LEGACY_EXIT_TABLE))
     if not commands:
-        return ""
-    return run(["nft", "-f", "-"], "".join(commands)).error
+        return None
+    return nft_error(run(["nft", "-f", "-"], "".join(commands)))
 
 
 def _legacy_removals(interfaces: Iterable[str], include_host_tables: bool) -> str:

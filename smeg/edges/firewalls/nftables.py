@@ -13,8 +13,9 @@ from contextlib import closing
 
 from smeg.edges.netlink.host_watch import nftables_generation
 from smeg.edges.netlink.requests import GET, NETLINK_NETFILTER, Netlink, text_attribute
-from smeg.edges.system.commands import run
+from smeg.edges.system.commands import CommandResult, run
 from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN, LEGACY_EXIT_TABLE, LEGACY_KILL_SWITCH_CHAIN, TABLE
+from smeg.problems.nftables import NftError
 
 _LOAD_COMMAND = ("nft", "-f", "-")
 _ELEMENT_COUNT = re.compile(r"[ \t]*# count \d+")
@@ -28,6 +29,10 @@ _NFT_MSG_GETCHAIN = 10 << 8 | 4
 _FAMILIES = {"inet": 1, "ip": 2, "arp": 3, "netdev": 5, "bridge": 7, "ip6": 10}
 _NFTA_TABLE_NAME = 1
 _NFTA_CHAIN_NAME = 3
+
+
+def nft_error(result: CommandResult) -> NftError | None:
+    return None if result.worked else NftError(result.error, result.is_missing, result.has_timed_out)
 
 
 def removal_script(family: str, name: str) -> str:
@@ -90,21 +95,20 @@ class NftablesTable:
         self._generation = 0
         """The nftables generation id at the last listing. The kernel increments it with every change."""
 
-    def ensure(self, rules: str, update: str = "", preamble: str = "") -> str:
-        """Make the table contain exactly these rules, or remove it if there are none. Returns an error message, which
-        is empty on success.
+    def ensure(self, rules: str, update: str = "", preamble: str = "") -> NftError | None:
+        """Make the table contain exactly these rules, or remove it if there are none.
 
         `update` is an incremental `nft` script from the previous rules to these. If it is empty or fails, the whole
         table is replaced. `preamble` is a script to run before that, in the same transaction."""
         if rules == self._rules and not preamble and self.is_intact():
-            return ""
+            return None
 
         can_update = bool(update) and not preamble and self.is_intact()
         if can_update and run(_LOAD_COMMAND, update, TIMEOUT_SECONDS).worked:
-            error = ""
+            error = None
         else:
             full_script = preamble + replacement_script(self._family, self._name, rules)
-            error = run(_LOAD_COMMAND, full_script, TIMEOUT_SECONDS).error
+            error = nft_error(run(_LOAD_COMMAND, full_script, TIMEOUT_SECONDS))
 
         self._rules = None if error else rules
         self._generation = nftables_generation()

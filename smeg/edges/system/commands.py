@@ -20,6 +20,8 @@ class CommandResult(Struct, frozen=True):
     """Empty if it failed."""
     error: str
     """Why it failed; empty if it worked."""
+    is_missing: bool = False
+    has_timed_out: bool = False
 
     @property
     def worked(self) -> bool:
@@ -39,13 +41,13 @@ def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> Co
     """Run a command, and wait for it to exit. `timeout` is in seconds."""
     path = find_program(command[0])
     if path is None:
-        return CommandResult("", f"{command[0]} is not installed")
+        return CommandResult("", f"{command[0]} is not installed", is_missing=True)
     argv = [path, *command[1:]]
     environment = c_locale_environment()
     try:
         process = subprocess.run(argv, input=stdin.encode(), capture_output=True, timeout=timeout, env=environment)
     except subprocess.TimeoutExpired:
-        return CommandResult("", f"{command[0]} did not finish within {timeout:g} s")
+        return CommandResult("", f"{command[0]} did not finish within {timeout:g} s", has_timed_out=True)
     except OSError as error:
         return CommandResult("", str(error))
     if process.returncode < 0:

@@ -16,7 +16,7 @@ from functools import cache, cached_property
 from ipaddress import ip_address
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.firewalls.nftables import has_table, removal_script
+from smeg.edges.firewalls.nftables import has_table, nft_error, removal_script
 from smeg.edges.netlink.host_watch import nftables_generation
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import MESH_PREFIX
@@ -30,7 +30,7 @@ from smeg.errors import LocalError, Problem
 from smeg.model.tunnels.flow import Flow
 from smeg.model.tunnels.path_state import LOCALHOST, LOOPBACK_SYSCTLS
 from smeg.problems.host import SLOW_RELAY
-from smeg.problems.nftables import nft_remedy
+from smeg.problems.nftables import NftError, nft_remedy
 
 _MIN_NFT_FOR_RAW_KEYS = (1, 0, 6)
 """The oldest nft known to accept raw payload expressions in map keys. Some older ones crash on them."""
@@ -75,9 +75,8 @@ class RelayOffload:
         if self._nft_is_old:
             wanted = relay_rules.for_old_nft(wanted)
 
-        nft_error = self._write(wanted)
-        if nft_error:
-            self.problem = SLOW_RELAY.problem(f"{_SLOW_MESSAGE}: {nft_error}", nft_remedy(nft_error))
+        if failure := self._write(wanted):
+            self.problem = SLOW_RELAY.problem(f"{_SLOW_MESSAGE}: {failure}", nft_remedy(failure))
             self._written = None
             self.close()
             return frozenset()
@@ -89,12 +88,12 @@ class RelayOffload:
             return False
         return may_coalesce(link.name, self._socket_uses_gro)
 
-    def _write(self, wanted: Ruleset) -> str:
-        """Update the table incrementally if possible, or else replace it. Returns nft's error, or an empty string."""
+    def _write(self, wanted: Ruleset) -> NftError | None:
+        """Update the table incrementally if possible, or else replace it."""
         generation = nftables_generation()
         present = self._written if generation == self._generation else None
         if wanted == present:
-            return ""
+            return None
         self._written = wanted
         # If another process changes nftables meanwhile, the generation differs, and the next call rewrites the table.
         self._generation = generation + 1
@@ -102,9 +101,9 @@ class RelayOffload:
         if present is not None and present.links == wanted.links:
             update = run(["nft", "-f", "-"], relay_rules.changes_text(self._table, present, wanted))
             if update.worked:
-                return ""
+                return None
         replacement = self._removal + relay_rules.table_text(self._table, self._port, wanted)
-        return run(["nft", "-f", "-"], replacement).error
+        return nft_error(run(["nft", "-f", "-"], replacement))
 
     @cached_property
     def _nft_is_old(self) -> bool:

@@ -16,7 +16,7 @@ from smeg.errors import Problem
 from smeg.model.membership.annex_table import Annexes
 from smeg.model.tracked_map import changed_keys
 from smeg.problems.host import ACL_FAILED_CLOSED, ACL_FAILED_OPEN, ACL_OUTDATED
-from smeg.problems.nftables import nft_remedy
+from smeg.problems.nftables import NftError, nft_remedy
 from smeg.util.text_decoding import short_line
 
 SETTING = "rules"
@@ -47,11 +47,9 @@ _FALLBACK_PROBLEMS = {
 }
 
 
-def is_nft_missing(error: str) -> bool:
-    return nft_remedy(error) == "nft_missing"
-
-
-def enforcement_problems(version: int, error: str, fallback: FallbackPolicy, must_deny: bool = False) -> list[Problem]:
+def enforcement_problems(
+    version: int, error: NftError | None, fallback: FallbackPolicy, must_deny: bool = False
+) -> list[Problem]:
     """The problem to report if loading this `version` of the rules (0 if there are none) has failed with `error`.
     `must_deny`: whether the host needs a filter even without a version, because of guests, or unknown or lost rules."""
     is_rightly_open = version == 0 and not must_deny and fallback in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)

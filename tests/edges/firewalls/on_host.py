@@ -21,7 +21,7 @@ def check_that_a_failed_listing_is_logged() -> None:
     log = io.StringIO()
     logging.basicConfig(stream=log)
     table = NftablesTable("inet", "smeg-test")
-    assert table.ensure(chain("test", ["accept"])) == ""
+    assert table.ensure(chain("test", ["accept"])) is None
     subprocess.run(["nft", "add table inet other"], check=True)
     nftables.TIMEOUT_SECONDS = 0
     assert not table.is_intact()
@@ -37,15 +37,15 @@ def check_that_a_table_is_restored() -> None:
 
     rules = chain("test", ["tcp dport 22 accept"])
     table = NftablesTable("inet", "smeg-test")
-    assert table.ensure(rules) == ""
+    assert table.ensure(rules) is None
     loaded = listing()
     nft("add table inet other")
-    assert table.ensure(rules) == "", "a change of another table is no reason to write"
+    assert table.ensure(rules) is None, "a change of another table is no reason to write"
     assert listing() == loaded, "a change of another table is no reason to write"
 
     for damage in ("flush ruleset", "flush table inet smeg-test", "add rule inet smeg-test test drop"):
         nft(damage)
-        assert table.ensure(rules) == "", damage
+        assert table.ensure(rules) is None, damage
         assert "dport 22" in listing(), damage
         assert "drop" not in listing(), damage
 
@@ -59,15 +59,15 @@ def check_that_a_table_is_restored() -> None:
     run, nftables.run = nftables.run, run_then_flush
     rules = chain("test", ["tcp dport 80 accept"])
     table.ensure(rules)
-    assert table.ensure(rules) == "", "removed between loading and listing"
+    assert table.ensure(rules) is None, "removed between loading and listing"
     assert "dport 80" in listing(), "removed between loading and listing"
 
     rules = chain("test", ["tcp dport 443 accept"])
-    assert table.ensure(rules, update="no command") == "", "a failed update replaces all"
+    assert table.ensure(rules, update="no command") is None, "a failed update replaces all"
     assert "dport 443" in listing(), "a failed update replaces all"
     assert table.ensure(chain("test", ["no rule"])), "an error leaves the table"
     assert "dport 443" in listing(), "an error leaves the table"
-    assert table.ensure("") == ""
+    assert table.ensure("") is None
     assert not table.exists()
 
     programs = []

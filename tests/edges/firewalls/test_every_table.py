@@ -38,8 +38,8 @@ from tests.acl.entities import ENTITIES, MESH, RANGE, key
 everything_at_once_is_set_up(Path(sys.argv[1]))
 
 tables = Tables()
-assert tables.ensure_rules("smeg-x", None) == "" and fallback_filtering("smeg-x") is FallbackPolicy.CLOSED
-assert tables.ensure_rules("smeg-x", open_filter("smeg-x")) == ""
+assert tables.ensure_rules("smeg-x", None) is None and fallback_filtering("smeg-x") is FallbackPolicy.CLOSED
+assert tables.ensure_rules("smeg-x", open_filter("smeg-x")) is None
 ports = ["icmp", "ssh", "53/udp", "20-30"]
 allow = [{"from": ["ada", "site:office"], "to": ["all"], "ports": ports}, {"from": ["bo"], "to": ["internet"]}]
 signed = check(json.dumps({"allow": allow}), ENTITIES, {}).signed

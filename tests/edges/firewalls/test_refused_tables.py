@@ -28,35 +28,38 @@ import os
 from actors.host.edges.tables import Tables, fallback_filtering
 from smeg.acl.nft_table import open_filter, rules_filter
 from smeg.model.settings.enforced_rules import FallbackPolicy
+from smeg.problems.nftables import NftError
 from smeg.acl.targets import Target
 
 def after_a_refusal(tables):
     os.environ["REFUSED"] = "."
-    assert tables.ensure_rules("eth0", rules_filter("eth0", [Target((), is_self=True)], 1)) == "Error: refused"
+    error = tables.ensure_rules("eth0", rules_filter("eth0", [Target((), is_self=True)], 1))
+    assert error == NftError("Error: refused")
     os.environ["REFUSED"] = "nothing at all"
     return fallback_filtering("eth0")
 
 tables = Tables()
 assert after_a_refusal(tables) is FallbackPolicy.OPEN
-assert tables.ensure_rules("eth0", None) == ""
+assert tables.ensure_rules("eth0", None) is None
 assert after_a_refusal(tables) is FallbackPolicy.CLOSED
-assert tables.ensure_rules("eth0", open_filter("eth0")) == ""
+assert tables.ensure_rules("eth0", open_filter("eth0")) is None
 assert after_a_refusal(tables) is FallbackPolicy.OPEN
-assert tables.ensure_rules("eth0", rules_filter("eth0", [Target((), is_self=True)], 2)) == ""
+assert tables.ensure_rules("eth0", rules_filter("eth0", [Target((), is_self=True)], 2)) is None
 assert after_a_refusal(tables) is FallbackPolicy.EARLIER_RULES
-assert Tables().ensure_rules("eth0", None) == ""
+assert Tables().ensure_rules("eth0", None) is None
 assert after_a_refusal(Tables()) is FallbackPolicy.EARLIER_RULES, "also for the next daemon"
 """
 INTERIM = """
 import os
 from smeg import messages as m
 from actors.host.edges.acl_tables import AclTables
+from smeg.problems.nftables import NftError
 from actors.host.edges.tables import Tables
 
 acls = AclTables(Tables())
 acls.update(m.FilterWanted("mesh", "eth0", None))
 os.environ["REFUSED"] = "."
-assert acls.load(check_all=False) == [m.FilterLoaded("mesh", 0, 0, "Error: refused")]
+assert acls.load(check_all=False) == [m.FilterLoaded("mesh", 0, 0, NftError("Error: refused"))]
 os.environ["REFUSED"] = "nothing at all"
 assert acls.load(check_all=True) == [m.FilterLoaded("mesh", 0, 0)]
 """
