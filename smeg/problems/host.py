@@ -91,6 +91,7 @@ KILL_SWITCH_NOT_REMOVED = nft_problem_kind(
     Severity.PROBLEM,
     "The kill switch could not be removed.",
     root="run this as root",
+    held="run `smeg-node --clean-up`, which removes the mesh interfaces, and then this command again",
 )
 NAT_NOT_LOADED = nft_problem_kind(
     "exit-untranslated",

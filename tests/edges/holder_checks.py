@@ -9,6 +9,8 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
+import pytest
+
 from actors.host.edges.kill_switch import remove_kill_switch
 from actors.host.edges.owned_tables import OwnedTables
 from actors.host.edges.table_holder import parse_copy_name, table_handles
@@ -17,6 +19,7 @@ from scenarios.real.hosts import HOME
 from smeg.acl.nft_table import TARGETS_CHAIN, open_filter
 from smeg.edges.firewalls.nftables import replacement_script
 from smeg.edges.system.other_process import OtherProcess, is_busy
+from smeg.errors import LocalError
 from smeg.model.host_setup.host_plan import Filter
 from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN, TABLE, chain
 from tests.edges.crowded import crowded, without_descriptors
@@ -112,9 +115,34 @@ def the_next_daemon_kills_an_orphan_that_hangs() -> None:
         assert not orphan.is_running
 
 
-def lifting_the_kill_switch_kills_an_orphan_that_hangs() -> None:
+def lifting_the_kill_switch_leaves_the_rest_of_the_copies() -> None:
+    _lift_and_check(_orphan_of_a_crash())
+
+
+def lifting_the_kill_switch_after_a_flush_leaves_the_rest_of_the_copies() -> None:
+    orphan = _orphan_of_a_crash()
+    sh("nft flush ruleset")
+    _lift_and_check(orphan)
+
+
+def _lift_and_check(orphan: OtherProcess) -> None:
+    remove_kill_switch(Path(HOME))
+    _wait_until_idle(orphan.pid)
+    assert KILL_SWITCH_CHAIN not in sh("nft list ruleset")
+    sh("nft flush ruleset")
+    assert _copies(orphan.pid) == {MESH, TABLE}
+    assert TARGETS_CHAIN in sh("nft list ruleset")
+
+
+def lifting_the_kill_switch_kills_an_orphan_that_hangs_only_when_the_interfaces_are_gone() -> None:
     orphan = _orphan_of_a_crash()
     os.kill(orphan.pid, signal.SIGSTOP)
+    with pytest.raises(LocalError) as refusal:
+        remove_kill_switch(Path(HOME))
+    assert "smeg-node --clean-up" in refusal.value.problem.hint
+    assert _copies(orphan.pid) == {MESH, TABLE}
+
+    sh(f"ip link delete {MESH}")
     remove_kill_switch(Path(HOME))
     assert (orphan.is_running, KILL_SWITCH_CHAIN in sh("nft list ruleset")) == (False, False)
 
@@ -165,7 +193,9 @@ CHECKS = (
     the_next_daemon_replaces_one_copy_after_the_other,
     an_orphan_ends_by_itself_when_a_daemon_that_knows_no_orphans_has_loaded_its_tables,
     the_next_daemon_kills_an_orphan_that_hangs,
-    lifting_the_kill_switch_kills_an_orphan_that_hangs,
+    lifting_the_kill_switch_leaves_the_rest_of_the_copies,
+    lifting_the_kill_switch_after_a_flush_leaves_the_rest_of_the_copies,
+    lifting_the_kill_switch_kills_an_orphan_that_hangs_only_when_the_interfaces_are_gone,
     the_holder_of_a_running_daemon_is_no_orphan,
     the_copies_outlast_a_restart_of_the_actor_and_leave_no_zombie,
     tables_are_held_with_thousands_of_descriptors_and_again_after_their_holder_was_killed,

@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from actors.host.edges.facts import read_facts
-from actors.host.edges.orphaned_holders import find_orphans, kill_orphan
+from actors.host.edges.orphaned_holders import find_orphans, kill_orphan, lift_in_orphan
 from actors.host.edges.reconciler import boot_script
 from actors.host.edges.routing import HostRouting
 from actors.host.edges.sysctl_manager import SysctlManager
@@ -65,10 +65,14 @@ def run_step(step: KillSwitchStep, folder: Path, read_config: Callable[[], Confi
 
 
 def remove_kill_switch(folder: Path) -> None:
-    """Mesh interfaces that still exist keep their other rules, but no owned copies. Raises `LocalError`."""
+    """Mesh interfaces that still exist keep their other rules, also in the owned copies. Raises `LocalError`."""
     try:
         for orphan in find_orphans():
-            kill_orphan(orphan)
+            if not mesh_interfaces():
+                kill_orphan(orphan)
+            elif not lift_in_orphan(orphan):  # Killing it would lift the access rules, too.
+                message = f"the kill switch could not be removed: process {orphan.pid} does not release it"
+                raise KILL_SWITCH_NOT_REMOVED.error(message, "held")
     except OSError as failure:
         raise KILL_SWITCH_NOT_REMOVED.error(f"the kill switch could not be removed: {failure}", "root") from failure
     if mesh_interfaces():

@@ -1,6 +1,6 @@
-"""Finds and kills *orphans*: holders (`table_holder.py`) that have outlived their daemon, or its Host actor.
+"""Finds and signals *orphans*: holders (`table_holder.py`) that have outlived their daemon, or its Host actor.
 
-An orphan ends by itself, unless it hangs. Only its end removes its copies of the tables, which may block traffic.
+An orphan ends by itself, unless it hangs. Only it can change its copies of the tables, which may block traffic.
 """
 
 from __future__ import annotations
@@ -11,9 +11,13 @@ import signal
 from pathlib import Path
 
 from actors.host.edges import table_holder
+from actors.host.packet_path import EXIT_CHAINS
 from smeg.edges.system.other_process import OtherProcess
+from smeg.model.host_setup.nft_text import TABLE
 
 _EXIT_SECONDS = 5.0
+_LIFT_ATTEMPTS = 50
+_SECONDS_PER_LIFT = 0.1
 _NO_NFTABLES = (errno.EPERM, errno.EPROTONOSUPPORT, errno.EINVAL, errno.EOPNOTSUPP)
 """The kernel has no nftables, or this process may not use it."""
 
@@ -43,6 +47,16 @@ def kill_orphan(orphan: OtherProcess) -> None:
         has_ended = False
     if not has_ended:
         raise OSError(f"process {orphan.pid}, which holds the tables of an earlier daemon, cannot be killed")
+
+
+def lift_in_orphan(orphan: OtherProcess) -> bool:
+    """Have the exit chains deleted from an orphan's copy. Returns whether they are gone. Raises `OSError`."""
+    copy = table_holder.copy_name(TABLE, orphan.pid)
+    for _ in range(_LIFT_ATTEMPTS):
+        if table_holder.chains_of(copy).isdisjoint(EXIT_CHAINS):
+            return True
+        orphan.signal_and_wait(table_holder.LIFT_SIGNAL, _SECONDS_PER_LIFT)
+    return False
 
 
 def _is_orphan(pid: int) -> bool:

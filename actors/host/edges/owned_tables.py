@@ -15,6 +15,7 @@ from contextlib import suppress
 
 from actors.host.edges import table_holder
 from actors.host.edges.orphaned_holders import find_orphans, kill_orphan
+from actors.host.packet_path import EXIT_CHAINS
 from smeg.acl.nft_table import TARGETS_CHAIN
 from smeg.edges.system.interfaces import MESH_PREFIX, mesh_interfaces
 from smeg.edges.system.other_process import OtherProcess
@@ -120,7 +121,7 @@ class _Holder:
     """A process of `table_holder.py`. Raises `OSError` if it cannot be started."""
 
     def __init__(self) -> None:
-        arguments = [str(os.getpid()), MESH_PREFIX, *_GUARD_CHAINS]
+        arguments = [str(os.getpid()), MESH_PREFIX, TABLE, ",".join(EXIT_CHAINS), *_GUARD_CHAINS]
         # In a session of its own, the process does not get the Ctrl-C that is meant for the daemon.
         self._process = subprocess.Popen(
             [sys.executable, "-I", "-S", "-X", "utf8", table_holder.__file__, *arguments],

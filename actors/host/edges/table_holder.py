@@ -5,10 +5,12 @@ thousand clients has no lower one left. Each command on standard input ends with
 error, or empty.
 
 At the end of its input, the holder is an *orphan*. Mesh interfaces outlive their daemon, so it keeps each copy until
-another daemon has replaced that table, or no mesh interface is left. It exits with its last copy.
+another daemon has replaced that table, or no mesh interface is left. It exits with its last copy. At
+`LIFT_SIGNAL` it deletes only the chains for using an exit node, because the rest still protects the interfaces.
 
-The arguments are the daemon's PID, the prefix of mesh interfaces, and the *guard chains*: a daemon never loads a table
-with such a chain without a copy. This file imports only the standard library, so that the process stays small.
+The arguments are the daemon's PID, the prefix of mesh interfaces, the main table, its exit chains (joined by commas),
+and the *guard chains*: a daemon never loads a table with such a chain without a copy. This file imports only the
+standard library, so that the process stays small.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ import errno
 import os
 import re
 import select
+import signal
 import socket
 import stat
 import struct
@@ -25,6 +28,7 @@ import sys
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 
+LIFT_SIGNAL = signal.SIGUSR1
 _LIBRARY = "libnftables.so.1"
 _READ_BYTES = 65536
 _COPY_NAME = re.compile(r"(.+?)(?:\.(\d+))?\.held")
@@ -60,6 +64,40 @@ def table_handles() -> dict[str, int]:
     return {_text(each[_NFTA_TABLE_NAME]): int.from_bytes(each.get(_NFTA_TABLE_HANDLE, b""), "big") for each in tables}
 
 
+def chains_of(table: str) -> set[str]:
+    """The names of the chains in an `inet` table. Raises `OSError`."""
+    chains = _dump(_NFT_MSG_GETCHAIN)
+    return {_text(each[_NFTA_CHAIN_NAME]) for each in chains if _text(each[_NFTA_TABLE_NAME]) == table}
+
+
+class _LiftRequests:
+    """Receives `LIFT_SIGNAL`, and is readable after it."""
+
+    def __init__(self, main_table: str, exit_chains: Collection[str]) -> None:
+        self.table = main_table
+        self._exit_chains = exit_chains
+        self._pipe, writer = os.pipe2(os.O_NONBLOCK)
+        signal.set_wakeup_fd(writer, warn_on_full_buffer=False)
+        signal.signal(LIFT_SIGNAL, lambda *_: None)
+
+    def fileno(self) -> int:
+        return self._pipe
+
+    def serve(self, nftables: _Nftables) -> bool:
+        """Returns whether there was a request."""
+        try:
+            os.read(self._pipe, _READ_BYTES)
+        except BlockingIOError:
+            return False
+        copy = copy_name(self.table, os.getpid())
+        chains = chains_of(copy).intersection(self._exit_chains)
+        commands = [f"{verb} chain inet {copy} {chain}\n" for verb in ("flush", "delete") for chain in chains]
+        if commands and (error := nftables.run("".join(commands).encode())):
+            with suppress(OSError):  # A terminal may be gone. The sender notices that the chains remain.
+                os.write(sys.stderr.fileno(), f"cannot lift the kill switch in {copy}: {error}\n".encode())
+        return True
+
+
 class _Nftables:
     def __init__(self) -> None:
         self._library = ctypes.CDLL(_LIBRARY)
@@ -78,7 +116,8 @@ class _Nftables:
 
 
 def main() -> None:
-    _, _daemon, interface_prefix, *guard_chains = sys.argv
+    _, _daemon, interface_prefix, main_table, exit_chains, *guard_chains = sys.argv
+    lifts = _LiftRequests(main_table, exit_chains.split(","))
     try:
         nftables = _Nftables()
     except OSError as error:
@@ -91,7 +130,7 @@ def main() -> None:
     # An inherited pipe would keep the daemon's parent waiting.
     if stat.S_ISFIFO(os.fstat(sys.stderr.fileno()).st_mode):
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())
-    _hold_as_orphan(nftables, interface_prefix, guard_chains)
+    _hold_as_orphan(nftables, interface_prefix, guard_chains, lifts)
 
 
 def _commands() -> Iterator[bytes]:
@@ -107,19 +146,25 @@ def _reply(line: str) -> None:
         os.write(sys.stdout.fileno(), f"{line}\n".encode())
 
 
-def _hold_as_orphan(nftables: _Nftables, interface_prefix: str, guard_chains: Collection[str]) -> None:
+def _hold_as_orphan(
+    nftables: _Nftables, interface_prefix: str, guard_chains: Collection[str], lifts: _LiftRequests
+) -> None:
     subscriptions = [_subscribe(socket.NETLINK_ROUTE, _RTMGRP_LINK), _subscribe(_NETLINK_NETFILTER, _NFTABLES_GROUP)]
     at_first = _versions(guard_chains)
     held = {table for table, holder in map(parse_copy_name, at_first) if holder == os.getpid()}
     while any(name.startswith(interface_prefix) for _, name in socket.if_nameindex()):
         now = _versions(guard_chains)
+        if lifts.serve(nftables) and lifts.table in now:
+            # The sender will remove the kill switch from the table itself, which must not count as a replacement.
+            handle, _ = now[lifts.table]
+            at_first[lifts.table] = handle, False
         for table in [each for each in held if _is_replaced(each, at_first, now)]:
             held.remove(table)
             if error := nftables.run(f"delete table inet {copy_name(table, os.getpid())}".encode()):
                 sys.exit(f"cannot delete the outdated copy of {table}, so all copies end: {error}")
         if not held:
             return
-        _wait_for_change(subscriptions)
+        _wait_for_change(subscriptions, lifts)
 
 
 def _versions(guard_chains: Collection[str]) -> dict[str, tuple[int, bool]]:
@@ -153,9 +198,9 @@ def _subscribe(protocol: int, groups: int) -> socket.socket:
     return sock
 
 
-def _wait_for_change(subscriptions: list[socket.socket]) -> None:
-    readable, _, _ = select.select(subscriptions, [], [])
-    for sock in readable:
+def _wait_for_change(subscriptions: list[socket.socket], lifts: _LiftRequests) -> None:
+    select.select([lifts.fileno(), *(sock.fileno() for sock in subscriptions)], [], [])
+    for sock in subscriptions:
         with suppress(OSError):  # The queue is empty, or has overflowed.
             while sock.recv(1):
                 pass

@@ -261,5 +261,5 @@ def _stop_daemon(meshes: list[MeshRow]) -> None:
         error = run([str(executable_path()), "--clean-up"], timeout=_CLEAN_UP_SECONDS).error
         if names := sorted(remaining_interfaces()):
             message = f"smeg-node is stopped, but {', '.join(names)} can still carry traffic"
-            hint = f"run `ip link delete {names[0]}`, and then this command again"
+            hint = "run `smeg-node --clean-up`, and then this command again"
             raise LocalError("stop-failed", f"{message}: {error}" if error else message, hint)
