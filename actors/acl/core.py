@@ -102,6 +102,7 @@ class _Mesh(Struct):
     id: str
     access: _CompiledAccess
     facts: MeshFacts
+    name: str = ""
     started: bool = False
     has_facts: bool = False
     interface: str | None = None
@@ -172,7 +173,7 @@ class _Mesh(Struct):
 
     @property
     def problems(self) -> list[Problem]:
-        return enforcement_problems(*self.enforced, must_deny=self.needs_nftables) if self.enforced.error else []
+        return enforcement_problems(*self.enforced, self.needs_nftables, self.name) if self.enforced.error else []
 
     def take_due_guests(self, now: float) -> frozenset[IPv6Address]:
         """The guests who may have tunnels under a table for the present facts. Sets `next_guest_at` for the others."""
@@ -227,6 +228,7 @@ class Rules(Scheduled):
                 return self._set_interface(mesh, message.interface, message.former_interface, now)
             case m.MeshStarted():
                 mesh = self._mesh(message.mesh)
+                mesh.name = message.name
                 mesh.started = True
                 mesh.is_outdated = True
             case m.MeshStopped():
@@ -257,7 +259,9 @@ class Rules(Scheduled):
                 mesh.reported = mesh.enforced
                 version, error, fallback = mesh.enforced
                 problem = error.text if error else ""
-                yield m.RulesEnforced(mesh.id, version, problem, has_tunnels=fallback is not FallbackPolicy.NO_TUNNELS)
+                has_tunnels = fallback is not FallbackPolicy.NO_TUNNELS
+                needs_nftables = error is not None and error.is_missing
+                yield m.RulesEnforced(mesh.id, version, problem, has_tunnels, needs_nftables)
 
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
         return {mesh.id: mesh.problems for mesh in self._meshes.values()}

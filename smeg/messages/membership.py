@@ -110,6 +110,8 @@ class RulesEnforced(Struct, frozen=True):
     """Why this host cannot enforce rules. Empty if it can."""
     has_tunnels: bool = True
     """False if it therefore has no tunnels, and can relay for nobody."""
+    needs_nftables: bool = False
+    """Whether the problem is that nftables is not installed."""
 
 
 class DateChanged(Struct, frozen=True):

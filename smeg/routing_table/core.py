@@ -283,7 +283,7 @@ class RoutingTable(Scheduled):
 
         # Load balancing divides a mesh's prefix into equal parts. A node's position is the part with its address.
         routed.position = part_of(routed.received.members[self._own].address)
-        self.path_vector.join(mesh, routed.position, routed.policy.bridge)
+        self.path_vector.join(mesh, routed.position, routed.policy.bridge and routed.has_tunnels)
         routed.update_device_routes()
 
         # Read which subnets other members offer only as a last resort. The IPv4 routes depend on that.
@@ -291,6 +291,8 @@ class RoutingTable(Scheduled):
         self._update_ipv4(routed, now)
 
         changed = self._check_advertisements(routed, now)
+        if not routed.has_tunnels:  # A chained exit node must not offer a way through this mesh in its others.
+            changed = {**changed, **routed.received.withdraw_all()}
         routed.update_offered(read_offers(routed.received, self._own, self._mesh_prefixes), self._policy.offers, now)
 
         # Tell the path vector which exit nodes and subnet routers are impaired, so that it prefers the others.

@@ -2,6 +2,7 @@
 
 An offer is withheld, so that another member takes over, if the host has no route to it, if the host's setup for it or
 the uplink's health check has failed, or if a chained exit node has lost its upstream exit node (`NO_EXIT`, `LOOP`).
+A node without tunnels in a mesh withholds all offers there.
 IPv4 subnets are IPv4-mapped here. `DEFAULT_ROUTE` is the exit node service, which is *impaired* if it works in part.
 So is a subnet whose LAN does not answer. An impaired offer stays advertised, as a last resort.
 
@@ -24,6 +25,7 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 
 NO_ROUTE = "it has no route there"
+NO_TUNNELS = "it has no tunnels, because it cannot enforce access rules"
 NO_UPLINK = "its uplink does not answer"
 NO_EXIT = "the exit that it uses itself is gone"
 LOOP = "the exit that it is set to use leads back to it"
@@ -86,7 +88,12 @@ class OwnOffers:
         self._ready_offers = (self._ready_offers | report.checked) - report.failed
 
     def update(
-        self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str, services: Iterable[IPv6Network] = ()
+        self,
+        policy: RoutePolicy,
+        health: UplinkHealth,
+        exit_failure: str,
+        services: Iterable[IPv6Network] = (),
+        has_tunnels: bool = True,
     ) -> frozenset[IPv6Network]:
         """Update `withheld`, and return the offers that enter or leave it. `exit_failure` is a reason, or empty.
         `services` are the healthy service addresses, which this node offers only in this mesh."""
@@ -96,6 +103,8 @@ class OwnOffers:
         # Quoted, because other hosts display the reason, where "this host" would seem to mean them.
         host_failures = dict.fromkeys(self._report.failed, f'it reports "{self._report.reason}"')
         failures = {**exit_failures, **health.failures(policy), **host_failures}
+        if not has_tunnels:
+            failures = dict.fromkeys(wanted, NO_TUNNELS)
         self.failures = {prefix: reason for prefix, reason in failures.items() if prefix in wanted}
 
         any_impairment = max(health.impairments.values(), default="")  # An arbitrary, but stable choice.

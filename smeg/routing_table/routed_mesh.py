@@ -28,6 +28,7 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.model.routes.withheld_offers import Withheld, impaired_subnets
+from smeg.model.settings.enforced_rules import read_report
 from smeg.routing_table.faulty_exits import FaultyExits
 from smeg.routing_table.mesh_ipv4 import MeshIpv4
 from smeg.routing_table.offered_prefixes import LingeringOffers, OfferedPrefixes
@@ -121,6 +122,11 @@ class RoutedMesh:
     @property
     def is_routing(self) -> bool:
         return self.position is not None
+
+    @property
+    def has_tunnels(self) -> bool:
+        """False while this node reports that it has none here, because it cannot enforce the access rules."""
+        return read_report(self.facts.annexes.get(self._own, {})).has_tunnels
 
     def grant(self, node: NodeKey) -> Grant | None:
         member = self.received.members.get(node)
@@ -308,7 +314,7 @@ class RoutedMesh:
         self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str, chain: ExitChain
     ) -> frozenset[IPv6Network]:
         """Decide which offers to withhold. Returns the originated IPv6 prefixes (`policy.behind`) to advertise anew."""
-        changed = self.offers.update(policy, health, exit_failure, self.services.offers)
+        changed = self.offers.update(policy, health, exit_failure, self.services.offers, self.has_tunnels)
         forbidden = frozenset(each for each in policy.offers if not self.may_offer(each))
         self._must_send_routes |= forbidden != self._forbidden_offers
         self._forbidden_offers = forbidden

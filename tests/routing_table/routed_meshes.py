@@ -23,6 +23,7 @@ from smeg.model.membership.members import Members
 from smeg.model.routes.advertised_routes import Advertisement
 from smeg.model.routes.advertisement_labels import annex_bodies
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.settings import enforced_rules
 from smeg.routing_table.core import STARTUP_GRACE, RoutingTable
 from smeg.routing_table.routed_mesh import ROUTES_INTERVAL
 from smeg.util.replacing import replace
@@ -162,6 +163,8 @@ class Meshes:
         )
         found |= non_route_bodies(message)
         before = self.annexes[message.mesh].get(daemon.key, {})
+        if enforced_rules.LABEL in before:  # It does not come from the routing table.
+            found[enforced_rules.LABEL] = before[enforced_rules.LABEL].body
         if {label: annex.body for label, annex in before.items()} == found:
             return False
         self.publish(message.mesh, daemon.key, found)

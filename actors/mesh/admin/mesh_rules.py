@@ -42,7 +42,10 @@ class MeshRules(Behaviour):
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.RulesEnforced):
-            self._annexes.set(enforced_rules.LABEL, enforced_rules.encode_report(message.version, message.problem))
+            report = enforced_rules.encode_report(
+                message.version, message.problem, message.has_tunnels, message.needs_nftables
+            )
+            self._annexes.set(enforced_rules.LABEL, report)
 
     @method_handles(RULES_CONFIRM)
     def confirm(self, arguments: InMesh) -> Change[AppliedRules]:

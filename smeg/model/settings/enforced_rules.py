@@ -48,22 +48,25 @@ _FALLBACK_PROBLEMS = {
 
 
 def enforcement_problems(
-    version: int, error: NftError | None, fallback: FallbackPolicy, must_deny: bool = False
+    version: int, error: NftError | None, fallback: FallbackPolicy, must_deny: bool = False, mesh: str = ""
 ) -> list[Problem]:
     """The problem to report if loading this `version` of the rules (0 if there are none) has failed with `error`.
-    `must_deny`: whether the host needs a filter even without a version, because of guests, or unknown or lost rules."""
+    `must_deny`: whether the host needs a filter even without a version, because of guests, or unknown or lost rules.
+    `mesh` is its name, if that is known."""
     is_rightly_open = version == 0 and not must_deny and fallback in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)
     if not error or is_rightly_open:
         return []
     kind, state = _FALLBACK_PROBLEMS[fallback]
     failed = "load the mesh's access rules" if version else "change its nftables table"
-    return [kind.problem(f"this host {state}, because it cannot {failed}: {error}", nft_remedy(error))]
+    where = f" in {mesh}" if mesh else ""
+    return [kind.problem(f"this host {state}{where}, because it cannot {failed}: {error}", nft_remedy(error))]
 
 
-def encode_report(version: int, problem: str) -> bytes:
+def encode_report(version: int, problem: str, has_tunnels: bool = True, needs_nftables: bool = False) -> bytes:
     """The annex body. Empty if the mesh has no rules and the host has no problem."""
     if problem:
-        return orjson.dumps({"problem": problem[:MAX_PROBLEM_CHARACTERS]})
+        effects = {"tunnels": has_tunnels, "needs_nftables": needs_nftables}
+        return orjson.dumps({"problem": problem[:MAX_PROBLEM_CHARACTERS], **effects})
     return orjson.dumps({"version": version}) if version else b""
 
 
@@ -71,18 +74,28 @@ class Report(NamedTuple):
     version: int = 0
     """The version that the member enforces; 0 if it has a problem, or reports nothing."""
     problem: str = ""
+    has_tunnels: bool = True
+    """False if the problem has cost the member its tunnels."""
+    needs_nftables: bool = False
+    """Whether it lacks nftables, and so has no tunnels while the mesh has rules or guests."""
 
 
 class _ReportFields(Struct):
     version: int = 0
     problem: str = ""
+    tunnels: bool | None = None
+    """Absent up to release 1.9, whose members keep their tunnels."""
+    needs_nftables: bool = False
 
 
 @reads_json(LABEL, _ReportFields, otherwise=Report())
 def _read(fields: _ReportFields) -> Report:
     if fields.version:
         return Report(fields.version)
-    return Report(problem=short_line(fields.problem, MAX_PROBLEM_CHARACTERS))
+    problem = short_line(fields.problem, MAX_PROBLEM_CHARACTERS)
+    if fields.tunnels is None:
+        return Report(problem=problem)
+    return Report(problem=problem, has_tunnels=fields.tunnels, needs_nftables=fields.needs_nftables)
 
 
 def read_report(annexes: Mapping[str, Annex]) -> Report:
