@@ -21,6 +21,10 @@ class EnforcingMember(NodeName):
     """Whether the member enforces the newest rules: `enforced`, `not yet`, `off` or `cannot`."""
     version: int
     problem: str
+    has_tunnels: NotRequired[bool]
+    """False if the member has no tunnels because of its `problem`."""
+    needs_nftables: NotRequired[bool]
+    """Whether the member lacks nftables, and so has no tunnels while the mesh has rules or guests."""
 
 
 class LostRules(TypedDict):

@@ -42,8 +42,22 @@ def test_the_join_names_the_package_and_the_tunnels_follow_the_rules_and_the_gue
 
     admin.call("rules-remove", mesh=MESH)
     wait_for("it answers", lambda: admin.pings(bare.address(MESH)), 30)
-    admin.call("grant", mesh=MESH, node="ada", tags=["guest"])
+    warning = "bare will have no tunnels while the mesh has a guest"
+    wait_for("invite warns", lambda: warning in admin.cli("invite", "--tag", "guest").stderr, 10)
+    previewed = admin.cli("rules", "diff", "-", input="allow: [{from: ada}]")
+    assert "bare cannot enforce rules, so it has no tunnels" in previewed.stderr
+    assert warning in admin.cli("grant", "ada", "--tag", "guest").stderr
     wait_for("a guest closes it", lambda: is_closed(bare), 10)
+
+    def said(node: Node, *command: str) -> str:
+        return " ".join(node.cli(*command, check=False).stdout.split())
+
+    wait_for("the admin learns it", lambda: f"bare has no tunnels in {MESH}" in said(admin, "status"), 10)
+    assert "bare has no tunnels, because the mesh has guests" in said(admin, "rules", "status")
+    because = f"has no tunnels in {MESH}, because it cannot enforce access rules: nft is not installed"
+    assert f"not reached: bare {because}" in said(admin, "why", "bare")
+    assert f"not reached: this host {because}" in said(bare, "why", "ada")
+    assert f"this host has no tunnels in {MESH}" in said(bare, "status")
 
 
 @pytest.mark.long

@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from smeg.cli.expiry_parameters import LASTS
+from smeg.cli.guest_warning import warn_of_tunnels_lost_to_guest
 from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.membership.removal_warnings import report_cancelled_tokens, warn_of_lost_devices
 from smeg.cli.network_parameters import owner_option, prefix, tag
@@ -56,6 +57,7 @@ def grant(
     )
     if role == "client":
         warn_of_lost_devices(removal_warnings(settings.ask, mesh, node))
+    warn_of_tunnels_lost_to_guest(settings, mesh, tags)
     if lasts == NEVER:
         request["never_expires"] = True
     elif lasts:

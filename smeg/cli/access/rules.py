@@ -27,6 +27,7 @@ from smeg.cli.access.rules_preview import (
     show_changes,
     warn_of_guests,
     warn_of_lockout,
+    warn_of_unable_members,
 )
 from smeg.cli.output import print_labelled, sanitise, show_rows
 from smeg.cli.parameters import Duration, mesh_argument
@@ -48,6 +49,7 @@ from smeg.commands.rules import (
     AppliedRules,
     ApplyRulesRequest,
     CheckedRules,
+    EnforcingMember,
     LostRules,
     RulesInForce,
 )
@@ -119,6 +121,7 @@ def diff(settings: CliSettings, mesh: str, file: str) -> int:
     settings.show(result, lambda _: _show_preview(file, result))
     warn_of_lockout(result)
     warn_of_guests(result)
+    warn_of_unable_members(result)
     return UNHEALTHY if result["mistakes"] else 0
 
 
@@ -150,8 +153,7 @@ def _try_apply(
         settings.show(result, partial(_show_preview, file))
     if result["mistakes"]:
         return None
-    for row in result["unable"]:
-        report("warning", f"{row['name']} cannot enforce rules: {row['problem']}")
+    warn_of_unable_members(result)
 
     if yes:
         warn_of_lockout(result)
@@ -370,10 +372,19 @@ def status(settings: CliSettings, mesh: str) -> int:
     result = settings.ask(RULES({"mesh": mesh}))
     settings.show(result, _show_status)
     lagging = any(row["state"] in ("not yet", "cannot") for row in result["members"])
-    return UNHEALTHY if result["text"] is not None and lagging else 0
+    is_unhealthy = (result["text"] is not None and lagging) or _without_tunnels(result)
+    return UNHEALTHY if is_unhealthy else 0
+
+
+def _without_tunnels(result: RulesInForce) -> list[EnforcingMember]:
+    return [row for row in result["members"] if not row.get("has_tunnels", True)]
 
 
 def _show_status(result: RulesInForce) -> None:
+    cause = "guests" if result["text"] is None else "rules"
+    for row in _without_tunnels(result):
+        because = f", because the mesh has {cause}" if row.get("needs_nftables") else ""
+        print_labelled("problem", f"{row['name']} has no tunnels{because}: {row['problem']}", "red")
     if result["text"] is None:
         print_labelled("note", NO_RULES, "yellow")
         _show_conflict(result)

@@ -82,6 +82,12 @@ def confirm_risks(result: CheckedRules, is_interactive: bool) -> None:
         output.confirm(f"{risk}. Is that intended?", abort=True)
 
 
+def warn_of_unable_members(result: CheckedRules) -> None:
+    for row in result["unable"]:
+        effect = ", so it has no tunnels while the mesh has rules" if row.get("needs_nftables") else ""
+        report("warning", f"{row['name']} cannot enforce rules{effect}: {row['problem']}")
+
+
 def warn_of_guests(result: CheckedRules) -> None:
     gains = result["guest_changes"]
     for row in gains[:_MAX_CHANGES]:

@@ -16,6 +16,7 @@ import click
 from click.core import ParameterSource
 
 from smeg.cli.expiry_parameters import lasts_option, warn_of_default_role
+from smeg.cli.guest_warning import warn_of_tunnels_lost_to_guest
 from smeg.cli.network_parameters import owner_option, prefix, tag
 from smeg.cli.output import Cell, local_time, show_rows
 from smeg.cli.parameters import TOKEN_ID, Duration, mesh_argument, one_of, output_option
@@ -108,6 +109,8 @@ def invite(
         if not _is_given("role"):
             del admission["role"]
         admission = as_guest(admission)
+    else:  # --reach is refused while a member cannot enforce rules.
+        warn_of_tunnels_lost_to_guest(settings, mesh, tags)
 
     request: InviteRequest = {**admission, "uses": uses, "expires": expires}
     limits = reach_in_force(settings, admission, reach, yes)

@@ -135,7 +135,8 @@ class RulesReport:
         """Whether a member enforces the newest rules."""
         member = self._view.table[key]
         current = self._current
-        version, problem = read_report(self._view.facts.annexes.get(key, {}))
+        report = read_report(self._view.facts.annexes.get(key, {}))
+        version, problem = report.version, report.problem
         if is_unsupported(member.record.protocol):
             problem = f"its version from before 1.9.0 {unsupported_effect(signed)}; upgrade it"
 
@@ -156,6 +157,8 @@ class RulesReport:
             "state": state,
             "version": version,
             "problem": problem,
+            "has_tunnels": report.has_tunnels,
+            "needs_nftables": report.needs_nftables,
         }
 
     def check(

@@ -15,6 +15,7 @@ from actors.control.reports.paths.isolation import describe_dial_results
 from actors.control.reports.paths.silent_tunnels import UNDIAGNOSED_SECONDS, cause_clause
 from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.shared.path_history import Path
+from actors.control.reports.shared.without_tunnels import why_no_tunnel
 from smeg import messages as m
 from smeg.commands.members import Condition, PathFields, PathKind
 from smeg.commands.routes import AttemptRow
@@ -61,7 +62,8 @@ class MemberPaths:
         if member == self._own:
             return Path("self", member)
         chosen = self.chosen(member)
-        return Path(_KIND_BY_TYPE[chosen.kind] if chosen.works else "none", chosen.next_hop)
+        works = chosen.works and not why_no_tunnel(self._view, self._own, member)
+        return Path(_KIND_BY_TYPE[chosen.kind] if works else "none", chosen.next_hop)
 
     def condition(self, member: NodeKey) -> Condition:
         """The state of a member, but `unreachable` if it is alive and there is no path to it."""
@@ -106,7 +108,11 @@ class PathReport(MemberPaths):
         """Why the path to a member is not direct. Empty if it is."""
         view = self._view
         chosen = self.chosen(member)
-        if member == self._own or chosen.reason is None:
+        if member == self._own:
+            return ""
+        if reason := why_no_tunnel(view, self._own, member):
+            return reason
+        if chosen.reason is None:
             return ""
         next_hop = chosen.next_hop or member
         match chosen.reason:

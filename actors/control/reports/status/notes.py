@@ -14,6 +14,7 @@ from actors.control.reports.paths.silent_tunnels import (
 )
 from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.shared.versions import is_older_than_own
+from actors.control.reports.shared.without_tunnels import lacks_tunnels, notes_on_missing_tunnels
 from actors.control.reports.status.conflicts import conflict_notes, duplicate_name_notes
 from smeg import __version__
 from smeg.acl.signed_rules import SignedRules, rules_of
@@ -59,6 +60,7 @@ def general_notes(
         notes += conflict_notes(view, node)
         notes += _unconfirmed_rules(view)
         notes += _guest_notes(view, node)
+        notes += notes_on_missing_tunnels(view, node)
         notes += _older_versions(view)
     return notes
 
@@ -241,12 +243,15 @@ def _relays_can_read(view: MeshView) -> list[Problem]:
     ones themselves or, if other clients are exposed too, the peers that relay for them."""
     table = view.table
     exposed = view.relays.decrypted_members() if table.rings.clients else frozenset[NodeKey]()
+    exposed = frozenset(key for key in exposed if not lacks_tunnels(view, key))
     if not exposed:
         return []
     if exposed <= table.decrypting_relays:
         message = f"relays in {view.name} can read what is sent to and from {_names(view, exposed)}"
         return [RELAYS_CAN_READ.problem(message)]
     decrypting = [key for key in table.rings.peers if key in table.decrypting_relays and key not in view.pruned]
+    if decrypting and all(lacks_tunnels(view, key) for key in decrypting):
+        return []  # They relay nothing, and have a note of their own.
     message = f"relays in {view.name} can read the packets of clients, because of {_names(view, decrypting)}"
     return [RELAYS_CAN_READ.problem(message, "relay")]
 

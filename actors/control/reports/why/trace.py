@@ -26,6 +26,7 @@ from actors.control.reports.routes.service_addresses import ServiceReport, servi
 from actors.control.reports.routes.withheld_offers import MAX_NOTES
 from actors.control.reports.shared.lookup import find_host
 from actors.control.reports.shared.mesh_view import MeshView
+from actors.control.reports.shared.without_tunnels import why_no_tunnel
 from actors.control.reports.why.no_route import is_on_internet, why_unrouted, why_unserved
 from actors.control.reports.why.subnet_routers import last_resort_notes, mapped_subnet_notes, subnet_routers_for
 from smeg.commands.routes import Step, Trace
@@ -329,6 +330,8 @@ class Tracer:
         if key not in view.table:
             # The snapshot of the routes lags slightly behind that of the members.
             raise _Unreachable(f"the route leads to {view.display_name(key)}, which is no longer a member")
+        if reason := why_no_tunnel(view, self._own, key):
+            raise _Unreachable(reason)
 
         owner = self._tunnel_owner(view, to)
         own_member = view.table.get(self._own)

@@ -1,0 +1,19 @@
+"""Warns before a mesh gets a guest, because members without nftables then give up their tunnels."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from smeg.cli.program import report
+from smeg.cli.settings import CliSettings
+from smeg.commands.rules import RULES
+from smeg.model.settings.tags import GUEST
+
+
+def warn_of_tunnels_lost_to_guest(settings: CliSettings, mesh: str, tags: Collection[str]) -> None:
+    """Name the members that lose their tunnels when a machine with these tags is in the mesh."""
+    if GUEST not in tags:
+        return
+    for row in settings.ask(RULES({"mesh": mesh}))["members"]:
+        if row.get("needs_nftables") and row.get("has_tunnels"):
+            report("warning", f"{row['name']} will have no tunnels while the mesh has a guest: {row['problem']}")
