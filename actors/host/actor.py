@@ -192,7 +192,9 @@ class HostActor(Actor):
 
     def _verify(self, predicted: m.RoutePredicted) -> m.Reply:
         try:
-            return m.Reply(predicted.request_id, verify_with_kernel(predicted.trace, self._meshes.settings.routes))
+            offline = self._outcome.layout.offline if self._outcome is not None else []
+            trace = verify_with_kernel(predicted.trace, self._meshes.settings.routes, offline)
+            return m.Reply(predicted.request_id, trace)
         except (OSError, LocalError) as error:
             reason = str(error)
         except Exception as failure:

@@ -239,15 +239,21 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def kept_subnets(self) -> dict[Network, str]:
-        """The subnets that stay routed into a mesh without a router, each with the interface. A host with an address
-        in one is probably at that site, and uses its own routes. A bridge of containers is no such evidence."""
-        addresses = [each.ip for link in self.facts.links if not link.is_for_containers for each in link.addresses]
-        at_site = {subnet for subnet in self.offline if any(address in subnet for address in addresses)}
+        """The subnets that stay routed into a mesh without a router, each with the interface."""
+        at_site = set(filter(self._needs_own_gateway, self.offline))
         kept = {}
         for mesh in self.meshes:
             outside_meshes = not_within(mesh.offered_subnets, self.own_meshes)
             kept.update({subnet: mesh.interface for subnet in outside_meshes if subnet not in at_site})
         return kept
+
+    def _needs_own_gateway(self, subnet: Network) -> bool:
+        """Whether this host's LAN is only a part of `subnet`. The host is then probably at that site, where its gateway
+        leads to the rest. A bridge of containers is no such evidence."""
+        lans = [link for link in self.facts.links if link.has_carrier and not link.is_for_containers]
+        if _within(subnet, _networks(lans)):
+            return False  # The connected route wins anyway, and nothing leaks at the moment when it goes.
+        return any(address.ip in subnet for link in lans for address in link.addresses)
 
     @cached_property
     def shadowed_servers(self) -> list[Network]:
@@ -273,7 +279,8 @@ class Layout(Struct, frozen=True, dict=True):
         bridged_meshes = [network for mesh in self.meshes for network in mesh.bridged]
         meshes = [*self.own_meshes, *bridged_meshes]
         exit_devices_added_elsewhere = [address for mesh in self.meshes for address in mesh.foreign_devices]
-        directly_connected = _networks(self.facts.links)
+        # The bridge of containers has no carrier until the first one starts.
+        directly_connected = _networks(link for link in self.facts.links if link.has_carrier or link.is_for_containers)
         exit_dns_servers: list[Network] = [ip_network(address) for address in EXIT_DNS_IPS]
         reached_only_through_mesh = [*meshes, *self.remote_subnets, *exit_dns_servers]
 

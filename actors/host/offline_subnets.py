@@ -20,6 +20,9 @@ from smeg.model.host_setup.nft_text import MESHES, Chains
 from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.util.prefixes import collapse_networks
 
+_WITHOUT_ROUTER = f"daddr @offline daddr != @served meta mark != {DIRECT_MARK:#x}"
+_REJECT = "reject with icmpx type host-unreachable"
+
 
 def floating_routes(layout: Layout) -> Iterator[HostRoute]:
     """Only the widest prefixes get one, so that it never hides the router of a wider subnet."""
@@ -35,7 +38,11 @@ def floating_routes(layout: Layout) -> Iterator[HostRoute]:
 
 def rejecting_chains(_layout: Layout) -> Chains:
     """Answer "unreachable". In the output hook, `oifname` is stale for a reply that a mark has rerouted directly."""
-    without_router = f"daddr @offline daddr != @served oifname {MESHES} meta mark != {DIRECT_MARK:#x}"
-    rules = [f"{without_router} reject with icmpx type host-unreachable"]
+    rules = [f"{_WITHOUT_ROUTER} oifname {MESHES} {_REJECT}"]
     yield "offline_own", "filter hook output priority filter - 5", rules
     yield "offline_forwarded", "filter hook forward priority filter - 5", rules
+
+    # A device's packet would leave by the interface at which it arrived. Before the forward hook, Linux would send an
+    # ICMP redirect, which uses up the rate limit for errors to that device.
+    hairpin = f"iifname {MESHES} fib daddr type unicast fib daddr . mark oifname {MESHES}"
+    yield "offline_hairpin", "filter hook prerouting priority filter - 5", [f"{_WITHOUT_ROUTER} {hairpin} {_REJECT}"]

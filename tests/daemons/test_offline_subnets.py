@@ -1,10 +1,14 @@
 """A subnet without a router is unreachable. Its packets take neither the default route nor an exit node."""
 
+import re
+from ipaddress import ip_network
+
 import pytest
 
 from tests.daemons.lans import plug
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, all_at_once, make_world, wait_for, wait_for_value
+from tests.helpers.wireguard_files import wg_quick_file
 
 pytestmark = pytest.mark.slow
 
@@ -21,6 +25,7 @@ class Hotel:
 
     def __init__(self, world):
         need("nft", "ping")
+        self.world = world
         self.laptop, self.router = (Node(world.host(name), world.wireguard()) for name in ("laptop", "router"))
         self.gateway = world.host("gateway")
         for host, number in ((self.gateway, 1), (self.laptop.host, 2)):
@@ -43,9 +48,11 @@ class Hotel:
         self.wait_until_routed()
         self.wait_for_pings("1 received")
 
-    def wait_for_pings(self, text):
+    def wait_for_pings(self, text, host=None):
+        host = host or self.laptop.host
+
         def all_say_so():
-            results = [self.laptop.host.run(["ping", "-c1", "-W1", each], check=False) for each in PRINTER]
+            results = [host.run(["ping", "-c1", "-W1", each], check=False) for each in PRINTER]
             return all(text in each.stdout for each in results)
 
         wait_for(f"ping says {text!r}", all_say_so, 20)
@@ -83,9 +90,60 @@ def test_a_subnet_stays_unreachable_without_its_router_even_after_a_reboot(hotel
     assert not any(map(laptop.pings, PRINTER))
     assert hotel.leaks() == 0
 
-    laptop.cli_in_process("evict", "router", "--yes")
+    (warning,) = laptop.call("evict", mesh="home", node="router")["warnings"]
+    assert all(subnet in warning["message"] for subnet in SUBNETS)
     hotel.wait_for_pings("1 received")
     assert hotel.leaks() > 0
+
+
+def test_a_host_in_the_lan_reaches_it_directly_and_leaks_nothing_when_it_leaves(hotel):
+    laptop = hotel.laptop
+    hotel.router.stop()
+    hotel.wait_for_pings("nreachable")
+    run(laptop.host, "ip link add name wifi up type veth peer name port netns 1")
+    hotel.world.run(["ip", "link", "set", "port", "master", "office", "up"]).check_returncode()
+    run(laptop.host, "ip address add 192.168.7.50/24 dev wifi", "ip address add 2001:db8:7::50/64 dev wifi nodad")
+    hotel.wait_for_pings("1 received")
+    for address in PRINTER:
+        said = laptop.cli_in_process("why", address).stdout
+        assert "not through the mesh: this host uses its own route" in said
+
+    for address in PRINTER:
+        laptop.host.start(["ping", "-q", "-i0.01", "-w600", address])
+    run(laptop.host, "ip link set wifi down")
+    hotel.wait_for_pings("nreachable")
+    assert hotel.leaks() == 0
+
+
+@pytest.mark.long
+def test_a_host_in_a_part_of_the_subnet_uses_its_gateway_only_while_that_link_has_a_carrier(hotel):
+    hotel.router.stop()
+    hotel.wait_for_pings("nreachable")
+    cable = ["ip link add name wifi up type veth peer name far", "ip link set far up"]
+    addresses = ["ip address add 192.168.7.130/25 dev wifi", "ip address add 2001:db8:7::1:2/112 dev wifi nodad"]
+    run(hotel.laptop.host, *cable, *addresses)
+    hotel.wait_for_pings("1 received")
+
+    run(hotel.laptop.host, "ip link set far down")
+    hotel.wait_for_pings("nreachable")
+
+
+@pytest.mark.long
+def test_a_phone_is_told_that_the_subnet_is_unreachable(hotel):
+    need("wg-quick")
+    phone = hotel.world.host("phone")
+    added = hotel.laptop.ask_in_process("device", "add", "home", "phone", "--endpoint", "172.30.0.2:51820")
+    plug(hotel.world, phone, "172.30.0.3/24", "hotel")
+    configuration = added["configuration"].replace("AllowedIPs = ", f"AllowedIPs = {SUBNETS[0]}, ")
+    wg_quick_file(phone, "wg0").write_text(re.sub("DNS = .*", "", configuration))
+    phone.run(["wg-quick", "up", "wg0"])
+    hotel.wait_for_pings("1 received", phone)
+    hotel.router.stop()
+    hotel.wait_for_pings("nreachable")
+
+    (mapped,) = (ip_network(row["range"]) for row in hotel.laptop.call("shares")["shares"] if row["range"])
+    for address in (*PRINTER, str(mapped[20])):
+        assert "nreachable" in phone.run(["ping", "-c1", "-W2", address], check=False).stdout
 
 
 @pytest.mark.long

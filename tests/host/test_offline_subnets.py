@@ -6,7 +6,7 @@ from ipaddress import IPv4Network, ip_address
 
 from smeg.model.host_setup.kernel_routing import FLOATING_METRIC, Network
 from smeg.util.replacing import replace
-from tests.host.hosts import CONTAINERS, FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, UPLINK, WORK, Case
+from tests.host.hosts import CONTAINERS, FAR_LAN, FAR_LAN_6, HOME, INSIDE, LAN, LAN_6, UPLINK, WORK, Case
 
 
 def offering(*subnets: Network) -> Case:
@@ -17,9 +17,22 @@ def floating(case: Case) -> set[Network]:
     return {route.prefix for route in case.plan().routes if route.metric == FLOATING_METRIC}
 
 
-def test_a_host_with_an_address_in_an_offline_subnet_uses_its_own_routes() -> None:
+def test_a_host_whose_lan_is_a_part_of_an_offline_subnet_uses_its_own_routes() -> None:
     case = offering(LAN.supernet(), LAN_6.supernet(), FAR_LAN, FAR_LAN_6)
     assert floating(case) == {FAR_LAN, FAR_LAN_6}
+
+
+def test_a_subnet_that_the_lan_covers_keeps_its_floating_route() -> None:
+    assert floating(offering(LAN, LAN_6)) == {LAN, LAN_6}
+
+
+def test_a_link_without_a_carrier_does_not_put_the_host_into_a_subnet() -> None:
+    wide = {LAN.supernet(), LAN_6.supernet()}
+    case = offering(*wide).with_facts(links=(UPLINK, replace(INSIDE, has_carrier=False)))
+
+    layout, _ = case.planned()
+    assert floating(case) == wide
+    assert LAN not in layout.networks()["local"]  # Otherwise the packets of containers would take the default route.
 
 
 def test_a_bridge_of_containers_does_not_put_the_host_into_a_subnet() -> None:

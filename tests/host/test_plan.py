@@ -208,7 +208,7 @@ def test_a_path_mtu_gets_a_route_wherever_the_destination_leads_into_its_mesh() 
         added = {
             replace(route, prefix=to, metric=METRIC - 1, mtu=mtus[route.interface])
             for route in usual.routes
-            if route.interface in mtus and route.kind == "unicast"
+            if route.interface in mtus and route.kind == "unicast" and route.prefix.version == 4
             for to in destinations
             if to == route.prefix or (route.table == MAIN_TABLE and to.subnet_of(route.prefix))
         }

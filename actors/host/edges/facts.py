@@ -16,6 +16,7 @@ from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.edges.netlink.route_listing import routes_to
 from smeg.edges.system.interfaces import (
     MESH_PREFIX,
+    has_carrier,
     has_virtio_headers,
     is_container_bridge,
     is_routed_tap,
@@ -98,7 +99,7 @@ def _underlay_link(
         return None
     # An interface with a default route is an uplink, whatever it looks like.
     is_for_containers = not default_families and _leads_to_containers(ip, name, addresses)
-    return HostLink(name, tuple(addresses), default_families, is_tunnel(name), is_for_containers)
+    return HostLink(name, tuple(addresses), default_families, is_tunnel(name), is_for_containers, has_carrier(name))
 
 
 def _leads_to_containers(ip: RouteSocket, name: str, addresses: list[_Address]) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from contextlib import closing
 from ipaddress import ip_address, ip_network
 
@@ -16,15 +17,15 @@ from smeg.edges.system.sysctls import read_kernel_file
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import Problem
 from smeg.model.host_setup.host_plan import HostFacts
-from smeg.model.host_setup.kernel_routing import SINK_INTERFACE, Packet, RouteLookup
+from smeg.model.host_setup.kernel_routing import SINK_INTERFACE, Network, Packet, RouteLookup
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.problems.kind import without_surrogates
 from smeg.util.replacing import replace
 
 
-def verify_with_kernel(predicted: Trace, policy: RoutePolicy) -> Trace:
+def verify_with_kernel(predicted: Trace, policy: RoutePolicy, offline: Collection[Network]) -> Trace:
     """Add the kernel's result. If packets do not enter a mesh as predicted, show the real first hop and the cause.
-    Raises `OSError` and `LocalError`."""
+    `offline` are the subnets without a router. Raises `OSError` and `LocalError`."""
     # The first address is the destination itself. Any other is its IPv4 address, whose problems are only notes.
     (packet, lookup), *other_lookups = (resolve_route(ip_address(each), look_up) for each in predicted["addresses"])
     interface = without_surrogates(lookup.interface)
@@ -39,6 +40,9 @@ def verify_with_kernel(predicted: Trace, policy: RoutePolicy) -> Trace:
     if is_for_mesh:
         trace["notes"] += (str(_explain(sample, route)) for sample, route in other_lookups if not _enters_mesh(route))
         trace["excluded_lans"] = list(map(str, excluded_lans(_facts_with_forwarding(), policy)))
+    elif leaves_directly and not predicted["steps"] and any(packet.destination in each for each in offline):
+        trace["steps"] = [_direct_step(predicted, lookup)]
+        trace["problem"] = f"this host uses its own route; {predicted['problem']}"
     elif leaves_directly:
         trace["notes"].insert(0, _describe_hop(lookup))
     return trace
@@ -54,9 +58,12 @@ def _facts_with_forwarding() -> HostFacts:
 
 def _misrouted_trace(predicted: Trace, packet: Packet, lookup: RouteLookup) -> Trace:
     problem = _explain(packet, lookup)
-    first_hop: Step = {"mesh": "", "from": "here", "to": predicted["destination"], "rule": _describe_hop(lookup)}
-    steps = [first_hop] if lookup.interface else []
+    steps = [_direct_step(predicted, lookup)] if lookup.interface else []
     return {**predicted, "reached": False, "steps": steps, "problem": problem.message, "hint": problem.hint}
+
+
+def _direct_step(predicted: Trace, lookup: RouteLookup) -> Step:
+    return {"mesh": "", "from": "here", "to": predicted["destination"], "rule": _describe_hop(lookup)}
 
 
 def _enters_mesh(lookup: RouteLookup) -> bool:

@@ -1,4 +1,4 @@
-"""Warns about access rules, tags, DNS records and services that refer to members which an admin removes.
+"""Warns about the subnets, access rules, tags, DNS records and services of members which an admin removes.
 
 These references are bound to keys, not names, so they do not carry over to a rebuilt machine with the same name.
 """
@@ -18,12 +18,19 @@ from smeg.commands.values import ProblemRow, problem_row
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import Problem
+from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.devices.device_list import Device
+from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.mesh_facts import MeshFacts
+from smeg.model.routes.advertised_routes import may_advertise
+from smeg.model.routes.advertisement_labels import originated_networks
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
+from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name
 from smeg.model.settings.owners import without_owner
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.domains import DEFAULT_ZONE
+from smeg.util.prefixes import not_within
 
 MAX_WARNINGS = 20
 """The limit for one `forget` or `evict`."""
@@ -33,8 +40,8 @@ def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Membe
     if not removed:
         return []
     references = _StaleReferences(directory, removed)
-    found = [*references.rules(directory.facts.at(wall)), *references.tags(), *references.dns_records()]
-    found += references.services()
+    found = [*references.subnets(), *references.rules(directory.facts.at(wall)), *references.tags()]
+    found += [*references.dns_records(), *references.services()]
     found += name_handovers(directory, dict.fromkeys(member.key for member in removed))
     return list(map(problem_row, found[:MAX_WARNINGS]))
 
@@ -46,6 +53,18 @@ def stale_device_warnings(directory: MemberDirectory, device: Device) -> list[Pr
     return [problem_row(Problem("stale-rules", f"the access rules still refer to {name}", hint)) for name in names]
 
 
+def _subnet_offers(facts: MeshFacts) -> Iterator[tuple[NodeKey, Network]]:
+    """Each subnet router with each of its subnets, even one that it withholds now."""
+    for router, shares in facts.shares.items():
+        yield from ((router, share.network) for share in shares)
+    for router in facts.annexes.keys() & facts.members.keys():
+        grant = facts.members[router].certified.grant
+        ipv6 = originated_networks(router, facts.annexes[router])
+        yield from ((router, prefix) for prefix in ipv6 if may_advertise(grant, prefix))
+    for router, withheld in withheld_offers(facts.members, facts.annexes).items():
+        yield from ((router, unmapped(prefix)) for prefix in withheld if prefix != DEFAULT_ROUTE)
+
+
 class _StaleReferences:
     """Finds what still refers to the `removed` members. Its hints name a successor with the same name, if any."""
 
@@ -55,6 +74,16 @@ class _StaleReferences:
         self._settings = directory.facts.settings
         self._removed = {member.key: member for member in removed}
         self._staying = {each.record.name: each for key, each in directory.members.items() if key not in self._removed}
+
+    def subnets(self) -> Iterator[Problem]:
+        """Warn of the subnets that lose their last router, because their packets then leave unencrypted."""
+        offers = list(_subnet_offers(self._directory.facts))
+        ending = {subnet for router, subnet in offers if router in self._removed}
+        staying = {subnet for router, subnet in offers if router not in self._removed}
+        if lost := sorted(map(str, not_within(ending, staying))):
+            message = f"members stop routing {', '.join(lost)} into the mesh, and use their default routes instead"
+            hint = "to keep these packets in the mesh, run `smeg-cli share` on another subnet router"
+            yield Problem("subnets-lost", message, hint)
 
     def rules(self, facts: MeshFacts) -> Iterator[Problem]:
         """Warn if the rules name a removed member. Lists all stale names, because reapplying rebinds them all."""

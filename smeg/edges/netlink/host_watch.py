@@ -52,7 +52,6 @@ _NFT_MSG_GETGEN = 10 << 8 | 16
 _NFT_MSG_NEWGEN = 10 << 8 | 15
 """From linux/netfilter/nf_tables.h. Each change of the rules ends with a new generation number."""
 _NLMSG_TYPE_OFFSET = 4
-_FAMILY_OFFSET = 16
 _PREFIX_LENGTH_OFFSET = 17
 _PROTOCOL_OFFSET = 21
 """The positions of the prefix length and of the protocol in a message about a route."""
@@ -62,8 +61,6 @@ _MAX_ROUTE_CHANGES = 1024
 _ACCEPT = (RETURN_LENGTH, 0, 0, 0xFFFFFFFF)
 _ACCEPT_ONE_BYTE = (RETURN_LENGTH, 0, 0, 1)
 _DROP = (RETURN_LENGTH, 0, 0, 0)
-_ACCEPT_BRIDGE_PORTS = ((LOAD_BYTE, 0, 0, _FAMILY_OFFSET), (JUMP_IF_EQUAL, 0, 1, socket.AF_BRIDGE), _ACCEPT)
-"""A new port can turn a bridge of containers into a LAN."""
 
 
 class _NetlinkWatch:
@@ -99,15 +96,14 @@ class AddressWatch(_NetlinkWatch):
 
 class HostWatch(_NetlinkWatch):
     """Notices changes that may break the meshes' setup: an address, default route or routing rule was added or removed;
-    an interface or one of smegmesh's routes was removed; or a bridge's ports, forwarding, `rp_filter` or nftables
-    changed."""
+    one of smegmesh's routes was removed; or an interface, its carrier, a bridge's ports, forwarding, `rp_filter` or
+    nftables changed."""
 
     def __init__(self) -> None:
-        routes = _bpf_for_types(
-            _RTM_DELLINK, _RTM_NEWADDR, _RTM_DELADDR, _RTM_NEWRULE, _RTM_DELRULE, _RTM_NEWNETCONF, routes=True
-        )
+        links = (_RTM_NEWLINK, _RTM_DELLINK, _RTM_NEWADDR, _RTM_DELADDR)
+        routes = _bpf_for_types(*links, _RTM_NEWRULE, _RTM_DELRULE, _RTM_NEWNETCONF, routes=True)
         super().__init__(
-            _subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, [*_ACCEPT_BRIDGE_PORTS, *routes]),
+            _subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, routes),
             _subscribe(NETLINK_NETFILTER, _NFTABLES_GROUP, _bpf_for_types(_NFT_MSG_NEWGEN)),
         )
 

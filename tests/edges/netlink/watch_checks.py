@@ -37,6 +37,9 @@ def check_host_watch() -> None:
     run("ip link add br0 type bridge; ip link add port0 type veth")
     watch.take_changed()
     is_reported("ip link set port0 master br0")
+    run("ip link add name cable0 type veth")
+    watch.take_changed()
+    is_reported("ip link set cable0 up")
     if subprocess.run(["nft", "list", "tables"]).returncode == 0:
         before = nftables_generation()
         is_reported("nft add table inet f")
