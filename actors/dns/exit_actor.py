@@ -5,7 +5,7 @@
 2. An `ExitDnsListener` is bound to each mesh interface.
 3. `route_query` picks who answers: the mesh zone (for devices), or another server, which `DnsForwarder` asks.
 
-A device runs plain WireGuard, and reaches the mesh through its primary peer or a backup peer (its spare). A remote
+A device runs plain WireGuard, and reaches the mesh through its primary peer or a spare peer. A remote
 device was added by an admin on another machine, and gets no more from this host than a member does.
 """
 

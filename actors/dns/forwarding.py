@@ -3,7 +3,7 @@
 Each `rewrite_answer` takes the server's answer, or None after a timeout, and returns the response. It never raises.
 
 A split DNS server answers with addresses in its own LAN, which may overlap the requester's LAN. So A records are
-translated into the 1:1 NAT range that stands for the server's LAN. That invalidates DNSSEC records, which are dropped.
+translated into the mapped subnet that stands for the server's LAN. That invalidates DNSSEC records, which are dropped.
 """
 
 # dnspython's records have no type annotations.

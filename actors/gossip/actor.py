@@ -160,7 +160,7 @@ class GossipActor(Actor):
                 self._adapt_to_role()
                 return self._addresses.take_changes()
             case m.MembersFoundAt():
-                # Members answered at these endpoints when this node joined with a one-time code.
+                # Members answered at these endpoints when this node used a join code.
                 self._address_book.set_code_endpoints(message)
             case m.DialBack():
                 error = self._dial_backs.begin(message, self._resolver.endpoints, now)

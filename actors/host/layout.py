@@ -20,7 +20,7 @@ from smeg.model.host_setup.host_plan import (
 from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
-from smeg.model.routes.shares import Share, range_of
+from smeg.model.routes.shares import Share, mapped_subnet_of
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.prefixes import not_within
 
@@ -170,7 +170,7 @@ class Layout(Struct, frozen=True, dict=True):
             for share in mesh.local_subnets:
                 if mesh.address is None:
                     continue
-                mapped = range_of(mesh.address.network, share)
+                mapped = mapped_subnet_of(mesh.address.network, share)
                 if mapped:
                     yield mesh, share, mapped
 

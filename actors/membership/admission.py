@@ -228,7 +228,7 @@ class Admission:
         earlier = self._roster.certified(certificate.key)
         if earlier is None or earlier.joined_with != invite.document.hash:
             return
-        if self._roster.limits.of(earlier).has_ended(wall):
+        if self._roster.restrictions.of(earlier).has_ended(wall):
             raise RemoteError("grant-expired", "the access that this token gave this node has expired", _GET_NEW_TOKEN)
 
     def _check_admin_role(self, node: NodeKey, invite: InviteCertificate) -> None:

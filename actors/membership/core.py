@@ -376,7 +376,7 @@ class Membership(Scheduled):
         last_document = documents[-1:]
         if known is not None and digest != EMPTY and last_document == [known.record.raw]:
             # The member has opened a repair in the same round, unless it takes one of the two nodes for expired.
-            return self._send(known.key, introductions.limits_of_both(store, self._own, known.key, digest))
+            return self._send(known.key, introductions.restrictions_of_both(store, self._own, known.key, digest))
 
         changes = store.accept_documents(documents, self._wall(), now)
         if changes.changed:
@@ -390,7 +390,7 @@ class Membership(Scheduled):
             certified = store.roster.certified(record.node)
             is_senders_record = certified is not None and certified.curve == message.curve
             if is_senders_record:
-                answer += introductions.limits_of_both(store, self._own, record.node, digest)
+                answer += introductions.restrictions_of_both(store, self._own, record.node, digest)
         return out + self._send_to_curve(message.curve, m.Channel.MEMBERSHIP, answer)
 
     def _send(self, to: NodeKey, payloads: Iterable[bytes]) -> list[Message]:

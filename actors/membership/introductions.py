@@ -95,7 +95,7 @@ def proof_of_removal(store: DocumentStore, records: Iterable[Record], curve: byt
     return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
 
 
-def limits_of_both(store: DocumentStore, own: NodeKey, sender: NodeKey, digest: bytes) -> list[bytes]:
+def restrictions_of_both(store: DocumentStore, own: NodeKey, sender: NodeKey, digest: bytes) -> list[bytes]:
     """The payloads with the ends of two memberships. Only members replicate, so a node that has missed an extension or
     a shortening of either one could not learn of it otherwise. `digest` is that of the sender's replica."""
     roster = store.roster
@@ -107,7 +107,7 @@ def limits_of_both(store: DocumentStore, own: NodeKey, sender: NodeKey, digest: 
     for node in (own, sender):
         member = roster.members.get(node) or roster.past_end.get(node)
         if member is not None:
-            documents += roster.limits.proof(member.certified)
+            documents += roster.restrictions.proof(member.certified)
     return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
 
 

@@ -8,7 +8,7 @@ access. A loss ends when the user accepts it, or when both of these hold:
 2. If the database was damaged: this node's replica equals that of an *intact* member, which has lost nothing. That
    covers what the manifest does not list, such as the uses of tokens.
 
-Until then the node admits nobody, and has no tunnel to a node whose eviction or limit is missing. If the ACL is
+Until then the node admits nobody, and has no tunnel to a node whose eviction or restriction is missing. If the ACL is
 missing, it denies all connections. If only the manifest was lost, the rules in the database stay in force.
 """
 
@@ -28,8 +28,8 @@ from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
 from smeg.model.membership.members import Members
 from smeg.model.settings import enforced_rules, name_merging, service_addresses, split_dns_options, tags
-from smeg.model.settings.limits import Holder
 from smeg.model.settings.merged_state import merged_state_of
+from smeg.model.settings.restrictions import Holder
 from smeg.model.storage.manifest import Loss, Manifest, ManifestEntry, Topic
 from smeg.problems.clock_check import check_clock
 from smeg.util.core import Message
@@ -109,7 +109,7 @@ class Recovery:
         """Remove the recovered entries from `_missing`, and list the rest together with the present documents."""
         manifest = self._manifest
         rules = merged_state_of(enforced_rules.SETTING, documents.values())
-        # Rules on trial (commit-confirmed) cannot replace lost rules: nothing would be left after the rollback.
+        # Rules on trial cannot replace lost rules: nothing would be left after the rollback.
         permanent_rules = rules.without_trials().setting
         if permanent_rules is not None and permanent_rules.version >= manifest.rules_version:
             self._missing = tuple(each for each in self._missing if each.topic is not Topic.RULES)
@@ -163,8 +163,8 @@ class Recovery:
                 evicted.append(key)
         return _without(members, evicted)
 
-    def without_lost_limits(self, members: Members, own: NodeKey) -> Members:
-        """Filter out the other members whose limits the manifest lists, although they are lost."""
+    def without_lost_restrictions(self, members: Members, own: NodeKey) -> Members:
+        """Filter out the other members whose restrictions the manifest lists, although they are lost."""
         self._recompute()
         lost = {each.key for each in self._missing if each.topic is Topic.OTHER}
         if not lost:
@@ -172,7 +172,7 @@ class Recovery:
         admins = {each.key for each in self._store.chain.issuers.values() if isinstance(each, AdminCertificate)}
 
         def is_lost(holder: Holder) -> bool:
-            # The manifest has only storage keys, so try each key under which an admin could have stored the limit.
+            # The manifest has only storage keys, so try each one under which an admin could have stored the setting.
             own_setting = holder.setting
             setting_of_invitation = Holder(holder.invite).setting
             for name in (own_setting, setting_of_invitation):
@@ -182,8 +182,8 @@ class Recovery:
                         return True
             return False
 
-        limited = [key for key, member in members.items() if key != own and is_lost(Holder.of(member.certified))]
-        return _without(members, limited)
+        restricted = [key for key, member in members.items() if key != own and is_lost(Holder.of(member.certified))]
+        return _without(members, restricted)
 
     def clear_damage_if_matched(self, kind: PayloadKind, items: list[bytes]) -> None:
         """Clear the damage flag if this anti-entropy message shows that an intact member has the same replica."""

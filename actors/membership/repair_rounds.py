@@ -75,7 +75,7 @@ class RepairRounds:
 
     def _ask_for_extensions(self, members: Members, offline: frozenset[NodeKey]) -> list[Message]:
         """If time limits on memberships cut this node off, introduce it to some peer. An admin may have extended them,
-        and the response has the current limits of both nodes."""
+        and the response has the current restrictions of both nodes."""
         roster = self._store.roster
         own = roster.members.get(self._own) or roster.past_end.get(self._own)
         may_lack_extension = bool(roster.past_end) or not self._store.repair.is_intact
@@ -99,7 +99,7 @@ class RepairRounds:
     def _peers_outside_gossip(self, members: Members) -> list[Member]:
         """The peers with which this node has no ordinary rounds, because one of the two is not in `members`."""
         roster = self._store.roster
-        # `members` also lacks the nodes whose limits the database has lost.
+        # `members` also lacks the nodes whose restrictions the database has lost.
         nodes = {**roster.members, **roster.past_end}
         is_member = self._own in members
         peers: list[Member] = []
@@ -113,7 +113,7 @@ class RepairRounds:
 
     def _introduction(self, own: Member) -> bytes:
         store = self._store
-        documents = [*store.roster.limits.proof(own.certified), *store.chain.ancestry([own.record.credential])]
+        documents = [*store.roster.restrictions.proof(own.certified), *store.chain.ancestry([own.record.credential])]
         return introduction_payload(store.replica.digest.of(), documents, own.record)
 
     def _opening_messages(self, partner: NodeKey, members: Members, is_offline: bool, wall: int) -> list[Message]:

@@ -1,6 +1,6 @@
 """Evaluates the clock-dependent state of mesh-wide settings: trial timeouts, and timestamps that lie in the future.
 
-A *trial* is a commit-confirmed change, which is rolled back unless an admin confirms it in time. Both checks use the
+A *trial* is a change that is rolled back unless an admin confirms it in time. Both checks use the
 median of the members' clocks. A trial also times out once it has been known here for its full duration, so a wrong
 clock cannot prolong it.
 """

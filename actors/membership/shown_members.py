@@ -1,4 +1,4 @@
-"""Maintains the table of visible members: all except the dead ephemeral ones that this node hides.
+"""Maintains the table of visible members: all except the offline ephemeral ones that this node hides.
 
 Hidden members (`actors/heartbeat/hiding.py`) are not listed, and get no tunnel.
 """

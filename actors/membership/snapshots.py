@@ -2,7 +2,7 @@
 
 `MembersChanged` has the members, `AuthorityChanged` the admins and certificates, and `FactsChanged` both and the rest.
 A node's *verdict* is its membership status, such as *quarantined* (its token was overused) or *forgotten* (an admin
-removed it as dead). A *loss* describes documents that the database has lost. *Tallies* count the uses of tokens.
+removed it while offline). A *loss* describes documents that the database has lost. *Tallies* count the uses of tokens.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class SnapshotPublisher:
         self._shown = ShownMembers()
         self._guests = GuestAddresses(self._mesh)
         self.hidden: frozenset[NodeKey] = frozenset()
-        """The dead ephemeral members. They are left out of the member table that other actors see."""
+        """The offline ephemeral members. They are left out of the member table that other actors see."""
         self.is_collected = False
         """Whether this node is ephemeral and the mesh has garbage-collected it."""
         self.lagging_digest: bytes | None = None
@@ -140,10 +140,10 @@ class SnapshotPublisher:
         return self._store.chain.issuers is not issuers or self._store.replica.admin_documents is not documents
 
     def certain_members(self) -> Members:
-        """The members that are safe to announce. Nodes whose evictions or limits were lost are left out. While a
+        """The members that are safe to announce. Nodes whose evictions or restrictions were lost are left out. While a
         state transfer may still bring evictions, only this node and the senders are added to the announced ones."""
         members = self._recovery.without_evicted(self._store.roster.members)
-        members = self._recovery.without_lost_limits(members, self._own)
+        members = self._recovery.without_lost_restrictions(members, self._own)
         if not self._transfer.may_lack_removals:
             return members
 

@@ -1,7 +1,7 @@
 """Maintains and queries the bootstrap peers (`Contact`) through which a node finds the mesh when it knows no other
 member: after it has joined, or when its database is lost. A contact is identified by its gossip key (ZeroMQ CURVE).
 
-`StoredContacts` keeps them on disk. If this node joined by a short invitation code, `Contact.found` is the endpoint at
+`StoredContacts` keeps them on disk. If this node joined by a short code, `Contact.found` is the endpoint at
 which the code was redeemed. `Introduction` sends the contacts this node's certificates and record, and requests all
 documents of the mesh. `actors.membership.introductions` is the responder.
 """

@@ -53,8 +53,8 @@ class MeshContext:
         self.publisher = Publisher(self.directory, keys.identity, self.committer)
         self.expired_devices: dict[str, int] = {}
         """The names of this node's devices that have expired since the start, with their expiry times."""
-        self.backup_devices: tuple[Device, ...] = ()
-        """The devices of other peers for which this node is the backup peer. `devices/served_devices.py` sets it."""
+        self.spare_for: tuple[Device, ...] = ()
+        """The devices of other peers for which this node is the spare peer. `devices/served_devices.py` sets it."""
         self.waiting_requests: deque[m.Request] = deque()
         """The queued commands (`command_queue.py`)."""
 

@@ -128,7 +128,7 @@ class MemberDirectory:
 
     def contacts(self, limit: int, code_endpoints: Mapping[bytes, Endpoint] | None = None) -> tuple[Contact, ...]:
         """The contacts of at most `limit` peers: inviters first, dead peers last. `code_endpoints` has the endpoints at
-        which short invitation codes were redeemed, by the inviter's CURVE key."""
+        which short codes were redeemed, by the inviter's CURVE key."""
         inviters = []
         for curve, endpoint in (code_endpoints or {}).items():
             holder = self.members.holder(curve)

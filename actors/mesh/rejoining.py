@@ -56,10 +56,10 @@ def join_again(
         if current != offered:
             response["other_tags"] = {"node": node_id(member.key), "member": sorted(current), "token": sorted(offered)}
         is_new_token = token.invite.document.hash != member.certified.joined_with
-        if is_new_token and member.limit.ends != token.invite.ends:
+        if is_new_token and member.restriction.ends != token.invite.ends:
             response["other_expiry"] = {
                 "node": node_id(member.key),
-                "member": member.limit.ends,
+                "member": member.restriction.ends,
                 "token": token.invite.ends,
             }
     return [*out, m.Reply(request.request_id, response)]

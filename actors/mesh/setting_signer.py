@@ -1,9 +1,9 @@
 """Signs the next version of a mesh-wide setting: a user's change, or a copy of the winning version.
 
-A setting is a multi-value register with version vectors (`smeg/model/settings/merged_state.py`). A *trial* is a
-commit-confirmed change, which lapses unless it is confirmed. A replica has two slots for each admin: one for an odd
-version number and one for an even one. A number is skipped if the version in its slot is still needed.
-A copy ends trials, and records verdicts on the admins' clocks (`admin/setting_copies.py`).
+A setting is a multi-value register with version vectors (`smeg/model/settings/merged_state.py`). A *trial* is a change
+that lapses unless it is confirmed. A replica has two slots for each admin: one for an odd version number and one for an
+even one. A number is skipped if the version in its slot is still needed. A copy ends trials, and records verdicts on
+the admins' clocks (`admin/setting_copies.py`).
 """
 
 from __future__ import annotations

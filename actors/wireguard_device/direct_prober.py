@@ -66,7 +66,7 @@ class DirectProber:
         return proven
 
     def restart_standby_tunnel(self) -> None:
-        """When a client starts to try a direct path to its backup (standby) relay, restart their tunnel.
+        """When a client starts to try a direct path to its standby relay, restart their tunnel.
 
         Where relays decrypt, only a handshake proves that path. But the idle tunnel may have lost its session
         unnoticed, and the relay cannot start a new one through the client's NAT.

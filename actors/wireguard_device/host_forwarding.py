@@ -23,6 +23,6 @@ class HostForwarding:
         is_relay = self._relays_for_peers or bool(view.members.clients)
         # Relays forward encrypted packets without IP forwarding. Only those that decrypt need it.
         decrypts = is_relay and bool(view.members.decrypting_relays)
-        has_devices = bool(view.static_clients or view.standby_keys)  # Served here, or able to fail over to this node.
+        has_devices = bool(view.served_devices or view.standby_keys)  # Served here, or able to fail over to this node.
         is_needed = not view.is_client and (self._is_bridge or decrypts or has_devices)
         return [m.ForwardingNeeded(view.mesh, is_needed, self._is_bridge)]

@@ -80,7 +80,7 @@ class InterfacePlanner:
         self._devices: tuple[Device, ...] = ()
         """All devices of this node, including expired ones."""
         self._standby: Container[bytes] = ()
-        """The WireGuard keys of the devices for which this node is an idle backup peer."""
+        """The WireGuard keys of the devices for which this node is an idle spare peer."""
 
     def handle(self, message: Message) -> None:
         view = self.view
@@ -147,14 +147,14 @@ class InterfacePlanner:
         self.is_outdated |= before.roamed_relays != after.roamed_relays
 
     def drop_expired(self) -> None:
-        """Drop what has expired: devices (`static_clients`), and the keys that members had before a key rotation."""
+        """Drop what has expired: devices, and the keys that members had before a key rotation."""
         valid = still_valid(self._devices, self._wall())
         view = self.view
         served_devices = tuple(device for device in valid if device.wireguard not in self._standby)
         standby = tuple(device.wireguard for device in valid if device.wireguard in self._standby)
         rekeyed = with_valid_former_key(view.members, self._wall())
-        if (served_devices, standby, rekeyed) != (view.static_clients, view.standby_keys, view.rekeyed):
-            self._replan_with(replace(view, static_clients=served_devices, standby_keys=standby, rekeyed=rekeyed))
+        if (served_devices, standby, rekeyed) != (view.served_devices, view.standby_keys, view.rekeyed):
+            self._replan_with(replace(view, served_devices=served_devices, standby_keys=standby, rekeyed=rekeyed))
 
     def choose_endpoints_again(self, peers: Container[bytes], now: float) -> None:
         """Choose these peers' endpoints again, because names or routes of the underlay may have changed."""

@@ -1,6 +1,6 @@
 """Computes the MTU of the kernel routes to and through the members whose path MTU is below that of the interface.
 
-Devices with a tunnel to this node (`View.static_clients`) are treated like members, under their WireGuard keys.
+Devices with a tunnel to this node (`View.served_devices`) are treated like members, under their WireGuard keys.
 `Table.OWN` has the `own_routes`, for packets from this node's address. WireGuard's own packets skip `Table.UNMARKED`.
 """
 
@@ -20,7 +20,7 @@ from smeg.paths.view import View
 
 def device_routes(view: View, peers: Mapping[bytes, WgPeer]) -> list[Route]:
     """The routes to the devices among these peers of the interface, in both families."""
-    keys = (device.wireguard for device in view.static_clients if device.wireguard in peers)
+    keys = (device.wireguard for device in view.served_devices if device.wireguard in peers)
     devices = (key for key in keys if view.members.with_wireguard(key) is None)
     return [Route(prefix, NodeKey(key)) for key in devices for prefix in peers[key].allowed_ips]
 

@@ -80,7 +80,7 @@ def _without_guests(peers: _Peers, guests: set[IPv6Address], view: View) -> _Pee
     blocked.update([view.device_ipv4[each] for each in blocked if each in view.device_ipv4])
 
     members = (view.members[key] for key in map(view.members.at, guests) if key is not None)
-    devices = (each for each in view.static_clients if overlay_address(view.mesh, each.wireguard) in guests)
+    devices = (each for each in view.served_devices if overlay_address(view.mesh, each.wireguard) in guests)
     keys = (*(each.certified.wireguard for each in members), *(each.wireguard for each in devices), BLACKHOLE_KEY)
     blocked.update(prefix for key in keys if key in peers for prefix in peers[key].allowed_ips)
 

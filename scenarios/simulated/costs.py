@@ -4,7 +4,7 @@ The figures were measured on an AMD EPYC, and are rounded.
 - A peer with 1,000 idle clients used 28 % of a core (`make bench ARGS='--part connections --size 1000'`). For each
   client and second it reads one datagram, dispatches it, validates it, and sends one heartbeat over a connection. These
   0.28 ms are split into the first four constants by the CPU times of the daemon's threads. As a cross-check, the same
-  peer used 33 to 45 % with a mesh-wide liveness refresh every 5 s.
+  peer used 33 to 45 % with a roll call every 5 s.
 - A member's failure cost a peer 15 ms, and a join 17 to 23 ms (`--part changes`). Six actors subscribe to the first
   change, and seven to the second.
 - At the start of a peer with 3,000 clients, the handshakes used 7.8 s.

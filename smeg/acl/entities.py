@@ -15,7 +15,7 @@ from msgspec import Struct
 from smeg.documents.addresses import host_prefix, node_id, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.model.addressing import ipv4
-from smeg.model.devices.device_list import backup_peer_of
+from smeg.model.devices.device_list import spare_peer_of
 from smeg.model.membership.annex_table import Annexes, authors
 from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver
 from smeg.model.mesh_facts import MeshFacts
@@ -197,7 +197,7 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
             tags=tags_of_device(primary, device, facts.settings.merged_states),
             is_masqueraded=is_masqueraded,
             has_default_route=device.details is not None and device.details.exit,
-            standby=backup_peer_of(device, members) if peer == primary else primary,
+            standby=spare_peer_of(device, members) if peer == primary else primary,
         )
 
 
@@ -209,7 +209,7 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
     routers: dict[tuple[str, tuple[Network, ...]], set[NodeKey]] = {}
     for node, shares in shared.items():
         for share in shares:
-            mapped_prefix = facts.ranges.get(share)
+            mapped_prefix = facts.mapped_subnets.get(share)
             networks: tuple[Network, ...] = (share.network, mapped_prefix) if mapped_prefix else (share.network,)
             routers.setdefault((share.site, networks), set()).add(node)
 

@@ -1,5 +1,5 @@
 """Detects lost updates of the access rules by optimistic concurrency control: a rules file names the version that it is
-based on. A *trial* is a commit-confirmed version, which lapses unless an admin confirms it. A daemon may re-sign a
+based on. A *trial* is a version that lapses unless an admin confirms it. A daemon may re-sign a
 change under a higher number: `change.number` is the original number, and `setting.version` the one that users see."""
 
 from __future__ import annotations

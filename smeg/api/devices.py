@@ -1,6 +1,6 @@
 """Implements the REST operations that generate wg-quick configuration files, for a device or for this node.
 
-A device may get a second file, which connects to a backup peer (`spare` in the JSON). `export --static`
+A device may get a second file, which connects to a spare peer. `export --static`
 calls a device a static client, and makes a single file, without the mesh's DNS names.
 """
 
@@ -18,8 +18,8 @@ from smeg.api.qr import QrField, QrOption, qr_field, svg
 from smeg.client.device_peers import choose_peer
 from smeg.client.device_warnings import default_endpoint_warning
 from smeg.client.devices import NewDeviceFields, NewFiles, locate_device, new_device
+from smeg.client.exported_devices import new_exported_device
 from smeg.client.guests import ReachOptions, subnets_in, with_guest_tag
-from smeg.client.static_devices import new_static_device
 from smeg.client.wg_quick import wg_quick
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.declaration import Http
@@ -59,7 +59,7 @@ def add_static_device(daemon: Daemon, arguments: NewDevice) -> CreatedDevice:
     mesh = arguments["mesh"]
     name = arguments["name"]
     expires = arguments.get("expires")
-    with new_static_device(daemon.ask, mesh, name, expires, arguments.get("dns", ())) as (client, text):
+    with new_exported_device(daemon.ask, mesh, name, expires, arguments.get("dns", ())) as (client, text):
         return {**client, "configuration": text, **qr_field(arguments, text)}
 
 

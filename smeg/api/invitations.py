@@ -1,4 +1,4 @@
-"""Implements the REST operations that create and list join tokens, and create short one-time join codes.
+"""Implements the REST operations that create and list join tokens, and create join codes.
 
 With `reach`, a list of destinations, the invited person is a guest: the access rules (ACL) let her reach only those.
 `as_guest` tags her invitation. `reach_in_force` signs her rule and waits until the members enforce it, before the

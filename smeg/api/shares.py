@@ -9,7 +9,7 @@ from fastapi import APIRouter
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.client.ipv4 import disable_ipv4, enable_ipv4
-from smeg.client.sharing import SharedNetwork, share_network
+from smeg.client.sharing import SharedSubnet, share_network
 from smeg.commands.declaration import Http
 from smeg.commands.shares import SHARES, UNSHARE, ShareList, SubnetArguments
 from smeg.commands.values import Changed, Constraints, InMesh, NoArguments
@@ -32,7 +32,7 @@ class ChangedShares(ShareList, Changed):
     """The shared subnets after a change."""
 
 
-class Shared(SharedNetwork, ShareList):
+class Shared(SharedSubnet, ShareList):
     """The outcome of sharing a subnet, with the list of all shared subnets."""
 
 

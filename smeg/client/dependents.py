@@ -42,14 +42,14 @@ def _relay_warnings(mesh: str, own: MemberRow, others: Sequence[MemberRow]) -> I
 
 
 def _device_warnings(mesh: str, own: MemberRow, member_list: MemberList) -> Iterator[str]:
-    # `statics` lists the devices, and `spare` is a device's backup peer.
+    # `statics` lists the devices.
     devices = [row for row in member_list["statics"] if row["peer"] == own["node"] and not row["disabled"]]
-    without_backup = [row["name"] for row in devices if not row["spare"]]
-    with_backup = [row["name"] for row in devices if row["spare"]]
-    if without_backup:
-        yield f"devices reach {mesh} only through this machine: {first_few(without_backup)}"
-    if with_backup:
-        yield f"devices in {mesh} have to switch to their spare tunnel: {first_few(with_backup)}"
+    without_spare = [row["name"] for row in devices if not row["spare"]]
+    with_spare = [row["name"] for row in devices if row["spare"]]
+    if without_spare:
+        yield f"devices reach {mesh} only through this machine: {first_few(without_spare)}"
+    if with_spare:
+        yield f"devices in {mesh} have to switch to their spare tunnel: {first_few(with_spare)}"
 
 
 def last_provider_warnings(services: Iterable[ServiceAddressRow], own: str) -> Iterator[str]:

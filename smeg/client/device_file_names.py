@@ -9,7 +9,7 @@ from unicodedata import normalize
 from smeg.util.dns_labels import readable
 
 MAX_TUNNEL_NAME = 15
-BACKUP_SUFFIX = "-spare"
+SPARE_SUFFIX = "-spare"
 _VALID_FILE_NAME = re.compile(rf"[A-Za-z0-9_=+.-]{{1,{MAX_TUNNEL_NAME}}}\.conf")
 _RESERVED_BY_WINDOWS = re.compile(r"(con|prn|aux|nul|com[1-9]|lpt[1-9])\.", re.IGNORECASE)
 

@@ -59,12 +59,12 @@ def _endpoints(device: PreparedDevice, options: FileOptions) -> list[Endpoint]:
         own = Endpoint(chosen.host, chosen.port or own.port)
     if "spare" not in device:
         return [own]
-    backup = best_endpoint(map(parse_endpoint, device["spare"]["endpoints"]))
-    return [own, parse_endpoint(backup)]
+    spare = best_endpoint(map(parse_endpoint, device["spare"]["endpoints"]))
+    return [own, parse_endpoint(spare)]
 
 
 class FilePlan(Struct, frozen=True, dict=True):
-    """The contents of the file for this peer, and of the file for the device's backup peer (`spare`) if it has one."""
+    """The contents of the file for this peer, and of the file for the device's spare peer if it has one."""
 
     device: PreparedDevice
     peer: FileTemplate
@@ -74,7 +74,7 @@ class FilePlan(Struct, frozen=True, dict=True):
     options: FileOptions
     uses_exit: bool
     endpoints: list[Endpoint]
-    """The endpoint of this peer, and then that of the backup peer."""
+    """The endpoint of this peer, and then that of the spare peer."""
     addresses: dict[Endpoint, list[Network]]
     """The addresses of each endpoint, as networks with one address."""
     request: DeviceOptions | None = None
@@ -157,7 +157,7 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     @cached_property
     def requested_networks(self) -> list[Network]:
-        """The networks that the options ask for. The keyword `RANGES` keeps only mapped subnets (1:1 NAT, or "ranges"),
+        """The networks that the options ask for. The keyword `RANGES` keeps only mapped subnets (1:1 NAT),
         which cannot clash with the device's LAN, and leaves out real IPv4 subnets."""
         peer = self.peer
         chosen = self.options.networks

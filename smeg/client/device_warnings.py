@@ -43,7 +43,7 @@ def endpoint_warnings(plan: FilePlan) -> Iterator[str]:
         warning = default_endpoint_warning(plan.device, _command_to_add(plan))
         if warning:
             yield _about_peer(plan, warning)
-    for endpoint in plan.endpoints[1:]:  # That of the backup ("spare") peer, if there is one.
+    for endpoint in plan.endpoints[1:]:  # That of the spare peer, if there is one.
         if is_private(endpoint.host):
             yield f"the spare peer at {endpoint} is reached only from its own network; set `publicEndpoint` there"
     for endpoint, addresses in plan.addresses.items():
@@ -129,7 +129,7 @@ def _port_note(plan: FilePlan) -> str:
 
 
 def _routing_notes(plan: FilePlan) -> Iterator[str]:
-    # Subnets that the file may route by their real addresses, and not by a mapped subnet (1:1 NAT, or "range").
+    # Subnets that the file may route by their real addresses, and not by a mapped subnet (1:1 NAT).
     real_subnets = parse_networks((*plan.peer["shared_here"], *plan.peer["without_range"], *plan.options.networks))
     real_ipv4 = [each for each in real_subnets if each.version == 4]
     clashing = [each for each in real_ipv4 if is_within(each, plan.extra_networks)]

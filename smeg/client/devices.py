@@ -1,6 +1,6 @@
 """Adds, renews and removes devices, and builds their wg-quick config files.
 
-A device connects to the peer that added it, and can have a second file for a backup peer (`spare` in the JSON).
+A device connects to the peer that added it, and can have a second file for a spare peer.
 Error codes call a device "static".
 """
 
@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 from ipaddress import IPv6Address, ip_address
 from typing import NotRequired
 
-from smeg.client.device_file_names import BACKUP_SUFFIX, file_name
+from smeg.client.device_file_names import SPARE_SUFFIX, file_name
 from smeg.client.device_peers import DevicePeer, choose_peer
 from smeg.client.device_plan import FilePlan, plan_files
 from smeg.client.device_warnings import endpoint_warnings, notes, other_warnings
@@ -137,7 +137,7 @@ def new_device(
             plan = plan.for_android()
         private_key, arguments = _request_with_key(options, plan, public_key)
 
-    backup_remarks = _backup_peer_remarks(ask, plan)
+    spare_remarks = _spare_peer_remarks(ask, plan)
     if warnings := list(endpoint_warnings(plan)):
         warn(warnings)
 
@@ -150,7 +150,7 @@ def new_device(
         with peer.parsing():
             files = _build_files(plan, added, private_key)
         files["warnings"] += unrouted
-        files["remarks"] += [*unrouted, *backup_remarks]
+        files["remarks"] += [*unrouted, *spare_remarks]
         is_temporary = bool(lasts or (options.get("owner") and options.get("expires")))
         _explain_access(files, added, is_temporary)
         if added.get("guest"):
@@ -219,9 +219,9 @@ def _check_may_limit(ask: Ask, options: DeviceOptions, renew: bool) -> None:
 def _plan(peer: DevicePeer, options: DeviceOptions, renew: bool) -> FilePlan:
     mesh = options["mesh"]
     template = peer.ask(DEVICE_TEMPLATE({"mesh": mesh}))
-    if backup := options.get("spare"):
-        backup = without_zone(backup, _zones(template))
-    device = peer.ask(PREPARE_DEVICE({"mesh": mesh, "name": options["name"], "renew": renew, "spare": backup}))
+    if spare := options.get("spare"):
+        spare = without_zone(spare, _zones(template))
+    device = peer.ask(PREPARE_DEVICE({"mesh": mesh, "name": options["name"], "renew": renew, "spare": spare}))
     return plan_files(options, device, template, peer.ask(DEVICE_HOST({"mesh": mesh})), _resolve, bool(peer.node))
 
 
@@ -293,16 +293,16 @@ def _is_spare_an_exit(ask: Ask, plan: FilePlan) -> bool:
     return any((row["mesh"], row["name"]) == spare for row in ask(EXITS({}))["exits"])
 
 
-def _backup_peer_remarks(ask: Ask, plan: FilePlan) -> list[str]:
+def _spare_peer_remarks(ask: Ask, plan: FilePlan) -> list[str]:
     if "spare" not in plan.device:
         return []
-    backup = plan.device["spare"]["name"]
+    spare = plan.device["spare"]["name"]
     advice = f"while {plan.peer['name']} is down, turn on the spare tunnel"
     remarks = [f"the device does not fail over automatically: {advice}"]
-    # Members do not publish whether they use an exit node, so only a backup peer that is one is known to work.
+    # Members do not publish whether they use an exit node, so only a spare peer that is one is known to work.
     if plan.uses_exit and not _is_spare_an_exit(ask, plan):
         commands = "`smeg-cli exit use` or `exit offer`"
-        remarks.append(f"the spare tunnel reaches the internet only if {commands} was run on {backup}")
+        remarks.append(f"the spare tunnel reaches the internet only if {commands} was run on {spare}")
     return remarks
 
 
@@ -343,11 +343,11 @@ def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) ->
         "remarks": [*warnings, *notes(plan)],
         "changed": True,
     }
-    if backup := added.get("spare", plan.device.get("spare")):
-        endpoint = best_endpoint(map(parse_endpoint, backup["endpoints"]))
-        files["spare"] = backup["name"]
-        files["spare_file_name"] = file_name(name, BACKUP_SUFFIX)
-        files["spare_configuration"] = file.text(backup["name"], backup["wireguard"], backup["address"], endpoint)
+    if spare := added.get("spare", plan.device.get("spare")):
+        endpoint = best_endpoint(map(parse_endpoint, spare["endpoints"]))
+        files["spare"] = spare["name"]
+        files["spare_file_name"] = file_name(name, SPARE_SUFFIX)
+        files["spare_configuration"] = file.text(spare["name"], spare["wireguard"], spare["address"], endpoint)
     return files
 
 

@@ -67,7 +67,7 @@ def _uses_port_mapping(ask: Ask) -> bool:
 def may_be_admin(ask: Ask, mesh: str) -> bool:
     """False only if this node is certainly no admin. Check it before inviting: the daemon logs each failed command."""
     admin_list = ask(ADMIN_LIST({"mesh": mesh}))
-    # `root` says that this node has the mesh's root (CA) key. An admin whose node is unknown may be this node.
+    # `root` says that this node has the mesh's root key. An admin whose node is unknown may be this node.
     return admin_list["root"] or any(admin["self"] or not admin["node"] for admin in admin_list["admins"])
 
 

@@ -41,7 +41,7 @@ class RouterRoute(TypedDict):
     """The other site, or its subnet router if it has no name. Missing for the network of the mesh."""
 
 
-class SharedNetwork(Changed):
+class SharedSubnet(Changed):
     shares: list[ShareRow]
     problems: list[ProblemRow]
     """Empty if the members reach the network. The setting stays anyway."""
@@ -61,7 +61,7 @@ def share_network(
     mapped_subnet: str,
     both_ways: bool = False,
     warn: Callable[[Sequence[Problem], bool], None] = lambda warnings, is_new: None,
-) -> SharedNetwork:
+) -> SharedSubnet:
     """Share a subnet in all meshes that allow it. Raises `LocalError`.
 
     `site` tells equal subnets at different locations apart, `translate` turns on source NAT, `mapped_subnet` is the
@@ -235,7 +235,7 @@ def _router_routes(
 
 
 def _remote_subnets(request: ShareRequest, others: Sequence[ShareRow]) -> Iterator[tuple[str, str]]:
-    """The subnets at which the shared network sees the hosts of other sites, each after the name of its site."""
+    """The subnets at which the shared subnet sees the hosts of other sites, each after the name of its site."""
     version = ip_network(request["network"]).version
     for row in others:
         if ip_network(row["network"]).version != version or row["declined"]:

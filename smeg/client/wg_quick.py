@@ -71,7 +71,7 @@ def single_peer_config(
 
 
 class DeviceFile(Struct, frozen=True):
-    """The parts that a device's two config files, for its primary and its backup peer, have in common."""
+    """The parts that a device's two config files, for its primary and its spare peer, have in common."""
 
     name: str
     addresses: tuple[str, ...]

@@ -1,7 +1,7 @@
 """Declares the commands that manage devices: plain WireGuard clients, such as phones, that connect through one peer.
 
 A device's "file" is its wg-quick configuration for its first peer, the one that added it. A second file may connect to
-a backup peer (`spare`). Some commands call a device "static": `add-static` adds one without DNS names or its own
+a spare peer. Some commands call a device "static": `add-static` adds one without DNS names or its own
 IPv4 address. A "range" is the mapped subnet (1:1 NAT) of a shared subnet.
 """
 

@@ -1,8 +1,8 @@
 """Declares the commands that list and identify members and devices, remove members, and rotate this member's key.
 
 Eviction bans a member, whereas a forgotten member may join again. A member is quarantined if it joined with an overused
-token, and a short code is a one-time password for a token. A device's "file" is its wg-quick configuration, and its
-`spare` is a backup peer. Field docstrings are the released text of the OpenAPI document; comments are not in it.
+token, and a short code is a one-time password for a token. A device's "file" is its wg-quick configuration. Field
+docstrings are the released text of the OpenAPI document; comments are not in it.
 """
 
 from typing import Annotated, Literal, NotRequired, TypedDict

@@ -1,6 +1,6 @@
 """Declares the commands that list, create, join and leave meshes, accept the loss of documents, and run checks.
 
-A "document" is a signed entry in the mesh's replicated state. The root key is the mesh's CA key. The checks test
+A "document" is a signed entry in the mesh's replicated state. The root key appoints the admins. The checks test
 convergence, open ports, and the impact of removing a member. Field docstrings are published in the OpenAPI document.
 """
 

@@ -1,6 +1,6 @@
 """Declares the commands that show, check, apply and query a mesh's access rules (ACL).
 
-Rules "on trial" are commit-confirmed: they are rolled back unless an admin confirms them in time. "Lost" rules were
+Rules "on trial" are rolled back unless an admin confirms them in time. "Lost" rules were
 overridden by another admin's concurrent change. A command that requires the `documents`, the mesh's replicated state,
 is refused until that has been synced. `viewers` are users with read-only access.
 """

@@ -19,7 +19,7 @@ _PHRASES: Mapping[str, str] = {
     "hidden": "is ephemeral and does not answer, so it is hidden in",
     "forgotten": "was forgotten in",
 }
-"""By reason. A member is "forgotten" when an admin removes it because it is dead (`smeg-cli forget`)."""
+"""By reason. A member is "forgotten" when an admin removes it because it is offline (`smeg-cli forget`)."""
 _HINTS = {"hidden": "it is back as soon as it answers", "forgotten": "it rejoins by itself when it starts again"}
 
 
@@ -54,7 +54,9 @@ class FormerMembers:
         expired = NameResolver(member_candidates(self.past_end), MIN_ID_PREFIX).meanings(text)
         if expired:
             member = self.past_end[expired[0]]
-            message = f"the access of {member.record.name} to {mesh} expired on {utc_text(member.limit.ends or 0)}"
+            message = (
+                f"the access of {member.record.name} to {mesh} expired on {utc_text(member.restriction.ends or 0)}"
+            )
             hint = f"an admin can extend it with `smeg-cli grant {mesh} {text} --lasts DURATION`"
             return LocalError("unknown-node", message, hint)
 

@@ -22,15 +22,15 @@ from smeg.crdt.known_tokens import KnownToken, known_tokens
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.limits import Limit
 from smeg.documents.records import CertifiedNode, Member
 from smeg.documents.removes import NodeEviction
+from smeg.documents.restrictions import Restriction
 from smeg.model.devices import device_list
 from smeg.model.devices.device_list import Device
 from smeg.model.membership.annex_table import annexes_with_label
 from smeg.model.membership.name_resolution import Candidate, names_of
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings import limits, tags
+from smeg.model.settings import restrictions, tags
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.owners import SIGNED_IN, Owner, owners_of
 from smeg.util.replacing import replace
@@ -86,8 +86,8 @@ class NodeEntry(Struct, frozen=True):
         return tags.member_setting_name(self.member.key)
 
     @property
-    def limit_setting(self) -> str:
-        return limits.Holder.of(self.member.certified).setting
+    def restriction_setting(self) -> str:
+        return restrictions.Holder.of(self.member.certified).setting
 
 
 class DeviceEntry(Struct, frozen=True):
@@ -116,8 +116,8 @@ class DeviceEntry(Struct, frozen=True):
         return tags.device_setting_name(self.peer, self.device)
 
     @property
-    def limit_setting(self) -> str:
-        return limits.device_setting_name(self.device)
+    def restriction_setting(self) -> str:
+        return restrictions.device_setting_name(self.device)
 
 
 Entry = NodeEntry | DeviceEntry
@@ -264,10 +264,10 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
             return self.facts.settings.tags_of(entry.member)
         return tags.tags_of_device(entry.peer, entry.device, self.facts.settings.merged_states)
 
-    def limit_of(self, entry: Entry) -> Limit:
+    def restriction_of(self, entry: Entry) -> Restriction:
         if isinstance(entry, NodeEntry):
-            return entry.member.limit
-        return self.facts.settings.limit_of_device(entry.device)
+            return entry.member.restriction
+        return self.facts.settings.restriction_of_device(entry.device)
 
     def owners(self, wall: int) -> set[Owner]:
         tag_sets = [self.tags_of(machine) for machine in self.machines]

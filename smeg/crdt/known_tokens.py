@@ -1,7 +1,7 @@
 """Lists the join tokens that a node knows, for the inventory of access.
 
 A node has the invitations that it has issued, and all that were used. Of another admin's unused token, it has only the
-settings with its tags and its limit. These suffice to cancel it. An unused token without either is unknown.
+settings with its tags and its restriction. These suffice to cancel it. An unused token without either is unknown.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.removes import InviteRevocation, Revocation, SettingPart
 from smeg.documents.tallies import INVITE_PREFIX_BYTES, uses_by_invite
 from smeg.documents.token_summary import TokenSummary
-from smeg.model.settings import limits, tags
+from smeg.model.settings import restrictions, tags
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.util.replacing import replace
 
@@ -116,8 +116,8 @@ def _cancels(revocation: Revocation, token: KnownToken) -> bool:
 
 
 def _invite_in(setting: str) -> bytes | None:
-    """The invitation whose limit or tags the setting with this name holds, if any."""
-    holder = limits.holder_in(setting)
+    """The invitation whose restriction or tags the setting with this name holds, if any."""
+    holder = restrictions.holder_in(setting)
     if holder is not None and not holder.node:
         return holder.invite
     return tags.invite_in(setting)
@@ -129,12 +129,12 @@ def _from_settings(
     """Another admin's unused token, as far as the settings describe it. `part` belongs to one of them."""
     admin = authority.issuers.get(part.by)
     is_void = isinstance(admin, AdminCertificate) and admin.key != admin.root and admin not in authority.admins
-    limit_state = settings.merged_state(limits.Holder(invite).setting)
+    restriction_state = settings.merged_state(restrictions.Holder(invite).setting)
     return KnownToken(
         hash=invite,
         invitation=None,
         summary=part.token,
-        ends=limits.merged_limit(limit_state).ends,
+        ends=restrictions.merged_restriction(restriction_state).ends,
         tags=tags.tags_of_invitation(invite, settings.merged_states),
         is_void=is_void,
     )

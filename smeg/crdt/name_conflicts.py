@@ -3,8 +3,8 @@
 Clocks are not used, since they may be wrong. Instead, each node lists in its signed record the members that had its
 name before it, as a name or an alias (`earlier_holders`), and all nodes read the same records.
 
-A node that has left, or is no longer listed because it was dead, has no name, so a newcomer gets the name at once. A
-dead node may return, so the newcomer lists it, too, and the name never resolves to two machines.
+A node that has left, or is no longer listed because it was offline, has no name, so a newcomer gets the name at once.
+An offline node may return, so the newcomer lists it, too, and the name never resolves to two machines.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ class Removals:
         self._confirmed: frozenset[bytes] = frozenset()
         """The first 8 bytes of the keys of all nodes that an admin has confirmed as members."""
         self._forgotten_records: Map[bytes, ForgottenRecords] = Map()
-        """By the first 8 bytes of the hash of a record: the document that removes its node as dead."""
+        """By the first 8 bytes of the hash of a record: the document by which an admin has forgotten its node."""
         self._revocations: Map[bytes, Map[_StorageKey, Revocation]] = Map()
         """The closed revocations, by invitation and key."""
         self.retired = RetiredTokens()
@@ -161,7 +161,7 @@ class Removals:
         return {node for node, record in self._replica.records.items() if record.hash[:PREFIX_BYTES] in listed}
 
     def forgotten_by(self, record: Record) -> ForgottenRecords | None:
-        """The document by which an admin has removed ("forgotten") the dead node with this record, if any."""
+        """The document by which an admin has removed ("forgotten") the offline node with this record, if any."""
         return self._forgotten_records.get(record.hash[:PREFIX_BYTES])
 
     def is_orphaned(self, certified: CertifiedNode) -> bool:

@@ -5,7 +5,7 @@ and `members` is published whenever `version` has grown. The verdict uses:
 
 - `removals.py`: whether a node is excluded because of another node's eviction, a revoked invitation or a removed admin;
 - `admins.py`: which documents of a removed admin stay valid;
-- `member_limits.py`: when a membership ends, and which permissions of its certificate are revoked;
+- `member_restrictions.py`: when a membership ends, and which permissions of its certificate are revoked;
 - `presence.py`: whether a member stays although its certificate has expired.
 
 The verdict depends only on the documents and, for expiry, on the wall clock, so nodes with equal replicas agree.
@@ -23,15 +23,15 @@ from immutables import Map
 
 from smeg.crdt.admins import Admins, roles_by_node
 from smeg.crdt.chain import Chain
-from smeg.crdt.member_limits import MemberLimits
+from smeg.crdt.member_restrictions import MemberRestrictions
 from smeg.crdt.presence import Presence
 from smeg.crdt.removals import Removals
 from smeg.crdt.replica import Replica
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey
-from smeg.documents.limits import UNLIMITED
 from smeg.documents.records import CertifiedNode, Member, Record
 from smeg.documents.removes import Action, AdminDocument
+from smeg.documents.restrictions import NO_RESTRICTION
 from smeg.model.membership.members import Members
 from smeg.util.replacing import replace
 
@@ -50,11 +50,11 @@ class Verdict(Enum):
     QUARANTINED = "quarantined"
     """More nodes have used the node's invitation than it allows, and no admin has confirmed the node."""
     FORGOTTEN = "forgotten"
-    """An admin has removed the node because it was dead, and the node has signed no record since."""
+    """An admin has removed the node because it was offline, and the node has signed no record since."""
     ENDED = "ended"
     """The node is ephemeral, and the others have garbage-collected it. Only the node itself reaches this verdict."""
     EXPIRED = "expired"
-    """The end in the node's limit has passed. Or its certificate has expired, and nobody has seen it for a year."""
+    """The node's restriction has ended. Or its certificate has expired, and nobody has seen it for a year."""
 
 
 class Roster:
@@ -67,20 +67,20 @@ class Roster:
         self.admins = Admins(replica, chain)
         self.removals = Removals(replica, chain, self.admins)
         self._presence = Presence(replica, chain, self.admins)
-        self.limits = MemberLimits(replica, chain)
+        self.restrictions = MemberRestrictions(replica, chain)
         self.members = Members()
         self.quarantined = Members()
         self.forgotten: Map[NodeKey, Member] = Map()
         self.expired: frozenset[NodeKey] = frozenset()
         """Equal replicas agree on the union of `members` and `expired`, whatever their clocks show."""
         self.past_end: Map[NodeKey, Member] = Map()
-        """The `expired` nodes whose limits have ended. An admin can extend them."""
+        """The `expired` nodes whose restrictions have ended. An admin can extend them."""
         self.departed: Map[NodeKey, Member] = Map()
         """The nodes that have left, were evicted or have an expired certificate. Orphans only if `_returning`."""
         self.orphaned: Map[NodeKey, Member] = Map()
         """The nodes with the verdict `ORPHANED` that could return."""
         self.next_end: float = inf
-        """No member's limit ends before this time. `expire` has to be called then."""
+        """No member's restriction ends before this time. `expire` has to be called then."""
         self.version = 0
         """Grows with every change of `members`, `expired` or a table of absent nodes."""
         self._members_past_expiry: frozenset[NodeKey] = frozenset()
@@ -100,7 +100,7 @@ class Roster:
         """Start from the state of another roster: see `DocumentStore.fork`."""
         self.removals.copy_from(other.removals)
         self._presence.copy_from(other._presence)
-        self.limits.copy_from(other.limits)
+        self.restrictions.copy_from(other.restrictions)
         self.members = other.members
         self.quarantined = other.quarantined
         self.forgotten = other.forgotten
@@ -130,7 +130,7 @@ class Roster:
         # A renewal by an admin clears `invite`, so it prevents quarantine. The use still counts, under `joined_with`.
         if self._is_over_use_limit(certified.invite) and not self.removals.is_confirmed(node):
             return Verdict.QUARANTINED
-        if self.limits.of(certified).has_ended(wall):
+        if self.restrictions.of(certified).has_ended(wall):
             return Verdict.EXPIRED
         if self.removals.forgotten_by(self._replica.records[node]) is not None:
             return Verdict.FORGOTTEN
@@ -179,7 +179,7 @@ class Roster:
     def update(self, nodes: Iterable[NodeKey], wall: int) -> None:
         """Recompute the verdicts of nodes whose documents have changed, and the verdicts that depend on them."""
         affected = set(nodes)
-        affected |= self.removals.update(affected) | self.limits.update(affected)
+        affected |= self.removals.update(affected) | self.restrictions.update(affected)
         for node in list(affected):
             affected |= self._reindex(node)
         self._apply_verdicts(affected, wall)
@@ -207,10 +207,10 @@ class Roster:
 
     def _apply_ends(self, wall: int) -> None:
         """Update the nodes whose time limits have ended, or have not ended after all because the clock was set back."""
-        due = [node for node, member in self.past_end.items() if not member.limit.has_ended(wall)]
+        due = [node for node, member in self.past_end.items() if not member.restriction.has_ended(wall)]
         if wall >= self.next_end:
             nodes = (*self.members.values(), *self.forgotten.values())
-            ends = {each.key: each.limit.ends for each in nodes if each.limit.ends is not None}
+            ends = {each.key: each.restriction.ends for each in nodes if each.restriction.ends is not None}
             due += [node for node, end in ends.items() if end <= wall]
             self.next_end = _earliest_after(wall, ends.values())
         if due:
@@ -293,7 +293,7 @@ class Roster:
         returning = self._returning(void) if void else {}
 
         for node, verdict in verdicts.items():
-            has_ended = verdict is Verdict.EXPIRED and self.limits.of(self._indexed[node]).has_ended(wall)
+            has_ended = verdict is Verdict.EXPIRED and self.restrictions.of(self._indexed[node]).has_ended(wall)
             self.forgotten = self._with_node(self.forgotten, node, is_listed=verdict is Verdict.FORGOTTEN)
             self.past_end = self._with_node(self.past_end, node, is_listed=has_ended)
 
@@ -344,7 +344,8 @@ class Roster:
 
     def _entry_under(self, certified: CertifiedNode) -> Member:
         """The entry of a node with a certificate that its record need not name."""
-        return replace(self._entry(certified.node, None), certified=certified, limit=self.limits.of(certified))
+        entry = self._entry(certified.node, None)
+        return replace(entry, certified=certified, restriction=self.restrictions.of(certified))
 
     def _with_node(self, table: Map[NodeKey, Member], node: NodeKey, is_listed: bool) -> Map[NodeKey, Member]:
         if is_listed:
@@ -364,24 +365,24 @@ class Roster:
         """The entry of a node. Schedules its expiry."""
         existing = self.members.get(node) or self.quarantined.get(node)
         member = self._entry(node, existing)
-        if member.limit.ends is not None:
-            self.next_end = min(self.next_end, member.limit.ends)
+        if member.restriction.ends is not None:
+            self.next_end = min(self.next_end, member.restriction.ends)
         if member is not existing:
             self._next_expiry = min(self._next_expiry, member.certified.expires)
         return member
 
     def _entry(self, node: NodeKey, existing: Member | None) -> Member:
-        """Reuse the entry of a node, or build a new one. Only this applies its limit."""
+        """Reuse the entry of a node, or build a new one. Only this applies its restriction."""
         record = self._replica.records[node]
         certified = self._chain.credentials[record.credential]
-        limit = self.limits.of(certified)
-        if existing is not None and existing.record is record and existing.limit == limit:
+        restriction = self.restrictions.of(certified)
+        if existing is not None and existing.record is record and existing.restriction == restriction:
             return existing
 
-        if limit is not UNLIMITED:
-            certified = replace(certified, grant=limit.narrow(certified.grant))
+        if restriction is not NO_RESTRICTION:
+            certified = replace(certified, grant=restriction.narrow(certified.grant))
         address = overlay_address(self._mesh, certified.wireguard, record.collision)
-        return Member(node, record, certified, address, limit=limit)
+        return Member(node, record, certified, address, restriction=restriction)
 
     def departures(self, before: Members, wall: int) -> tuple[tuple[NodeKey, str], ...]:
         """The nodes in `before` that are no longer members, each with the reason: `leave`, `evict`, or its verdict."""

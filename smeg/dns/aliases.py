@@ -15,9 +15,9 @@ def may_share_alias(one: CertifiedNode, other: CertifiedNode) -> bool:
 
 
 def alias_holder(
-    members: Mapping[NodeKey, Member], claimants: Collection[NodeKey], dead: Container[NodeKey]
+    members: Mapping[NodeKey, Member], claimants: Collection[NodeKey], pruned: Container[NodeKey]
 ) -> NodeKey:
-    """The claimant with the lowest key. While it is dead, a live claimant that may share its alias replaces it."""
+    """The claimant with the lowest key. While it is offline, a live claimant that may share its alias replaces it."""
     first = min(claimants)
     sharing = (key for key in claimants if may_share_alias(members[first].certified, members[key].certified))
-    return min((key for key in sharing if key not in dead), default=first)
+    return min((key for key in sharing if key not in pruned), default=first)

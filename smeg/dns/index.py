@@ -4,7 +4,7 @@ Four kinds of labels resolve to a member, in this order of precedence:
 
 - Its id. It is derived from the node's key, so no other node can have it.
 - A DNS record that an admin has added. If its target is no member, the label resolves to no other member or device.
-- Its alias. If several members claim an alias, the one with the lowest key has it, even while that member is dead.
+- Its alias. If several members claim an alias, the one with the lowest key has it, even while that member is offline.
   `aliases.py` has the exception for ephemeral members.
 - Its name, which it chooses freely. The name resolves to the live member that had it first.
 
@@ -41,7 +41,7 @@ ServiceKey = tuple[str, str]
 
 
 class DeviceIndex:
-    """The devices of one mesh, by name and address. One that a backup peer serves is listed under its primary peer."""
+    """The devices of one mesh, by name and address. One that a spare peer serves is listed under its primary peer."""
 
     def __init__(self) -> None:
         self._devices: Devices = {}
@@ -114,7 +114,7 @@ class MeshNames:
         return bool(removed or added)
 
     def set_pruned(self, pruned: frozenset[NodeKey]) -> bool:
-        """Set the members that count as dead. Returns whether anything has changed."""
+        """Set the members that count as offline. Returns whether anything has changed."""
         before = self._pruned
         self._pruned = pruned
         return pruned != before
@@ -156,11 +156,11 @@ class MeshNames:
                 contested.append(label)
         return sorted(contested)
 
-    def is_dead(self, key: NodeKey) -> bool:
+    def is_pruned(self, key: NodeKey) -> bool:
         return key in self._pruned
 
     def providers_of(self, service: ServiceKey) -> tuple[NodeKey, ...]:
-        """All live members that offer a service. If all are dead, the dead ones."""
+        """All live members that offer a service. If all are offline, the offline ones."""
         return self._prefer_alive(self._services.get(service, frozenset()))
 
     def protocols(self) -> set[str]:

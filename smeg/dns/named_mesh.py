@@ -127,7 +127,7 @@ class NamedMesh:
         """The addresses at which this node queries a DNS server. Empty while the mesh has no route there, because an
         exit node would then send the query to the internet."""
         if not isinstance(server, SubnetHost):
-            return () if self.index.is_dead(server) else self.addresses_of(server)
+            return () if self.index.is_pruned(server) else self.addresses_of(server)
         if self.is_local(server):
             return (server.address,)
         return tuple(filter(self.has_route_to, self.addresses_of(server)))

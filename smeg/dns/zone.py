@@ -162,7 +162,7 @@ class Zone(ZoneMeshes):
         if record is not None and (record.is_exact or not found.exists):
             found = self._with_addresses(mesh.addresses_of(record.target))
 
-        sites = (site for site, _ in mesh.facts.sites.ranges)  # The locations of the subnets that have 1:1 NAT.
+        sites = (site for site, _ in mesh.facts.sites.mapped_subnets)  # The locations of the subnets that have 1:1 NAT.
         if not found.exists and (key in mesh.dns_records.parents or key in sites):
             # Resolvers take NXDOMAIN to mean that there are no names below, either (RFC 8020).
             return LookupResult(self.apex)

@@ -151,7 +151,7 @@ def seal_expired_tokens(
 
 
 def seal_forgotten_records(mesh: str, by: Document, seed: Secret, records: Iterable[Record], at: int) -> Document:
-    """Remove the dead nodes with these records (`ForgottenRecords`), at most `MAX_LIST_ENTRIES`."""
+    """Remove the offline nodes with these records (`ForgottenRecords`), at most `MAX_LIST_ENTRIES`."""
     listed = {record.hash[:PREFIX_BYTES] for record in records}
     fields = per_admin_fields(remove_keys.forgotten_records_subject(listed), by, seed, serial=at, at=at, listed=listed)
     return seal(Kind.REMOVE, mesh, {"forgets": True, **fields}, seed)

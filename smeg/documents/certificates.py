@@ -115,7 +115,7 @@ class InviteCertificate:
     term: int = 0
     """The lifetime of the node certificates issued under this invite, in seconds. 0 if signed by 0.1.0."""
     ends: int | None = None
-    """When the memberships of its users end, unless a limit says otherwise (`limits.py`)."""
+    """When the memberships of its users end, unless a restriction says otherwise (`restrictions.py`)."""
     is_for_guests: bool = False
     """Repeats the tag `guest`, because a member may know the invitation's users before their tags."""
 

@@ -1,4 +1,4 @@
-"""Infers a member's endpoints behind port forwarding or 1:1 NAT from the address in a short invitation code.
+"""Infers a member's endpoints behind port forwarding or 1:1 NAT from the address in a short code.
 
 A user who joins with a short code types an address at which the member is reachable, although the member may not
 publish it. Codes are served on the TCP port with the number of the member's WireGuard port. The member's other ports

@@ -181,7 +181,7 @@ def from_wireguard_text(text: str) -> bytes:
 
 
 def interned(keys: frozenset[NodeKey]) -> frozenset[NodeKey]:
-    """Intern a set, which saves memory when thousands of simulated nodes list the same dead members."""
+    """Intern a set, which saves memory when thousands of simulated nodes list the same offline members."""
     shared = _INTERNED.get(hash(keys))
     if shared is not None and shared == keys:
         return shared

@@ -29,7 +29,7 @@ def invite_revocation_subject(invite: bytes) -> NodeKey:
 
 
 def forgotten_records_subject(records: Iterable[bytes]) -> NodeKey:
-    """The subject for a list of dead nodes to remove. It depends on the list, so that no other list replaces it."""
+    """The subject for a list of offline nodes to remove. It depends on the list, so that no other list replaces it."""
     return _derive_key("smeg-forget", b"".join(sorted(records)))
 
 

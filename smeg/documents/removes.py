@@ -10,7 +10,7 @@
 | `AdminChange` | A node becomes an admin, or is one no longer. | `admin_change_key` |
 | `Confirmation` | These members stay even if their invitations were used too often. | `confirmation_key` |
 | `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `per_admin_key` |
-| `ForgottenRecords` | The nodes of these records are dead, and no longer members. | `per_admin_key` |
+| `ForgottenRecords` | The nodes of these records are offline, and no longer members. | `per_admin_key` |
 | `HistoryList` | These entries belong to the audit log of the mesh. | `history_list_key` |
 
 They share one stored format, so a member stores and forwards even a type that it does not know: it reads it as the

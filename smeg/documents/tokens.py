@@ -43,7 +43,7 @@ class Contact:
     endpoints: tuple[Endpoint, ...]
     """The endpoints that the member publishes."""
     found: Endpoint | None = None
-    """The endpoint in a one-time code such as `7-amber-fox@203.0.113.7`, if the member has responded there."""
+    """The endpoint in a join code such as `7-amber-fox@203.0.113.7`, if the member has responded there."""
 
     @property
     def dial_endpoints(self) -> tuple[Endpoint, ...]:
@@ -99,7 +99,7 @@ def _checksum(content: bytes) -> bytes:
 def read_token(text: str, given_at: str = "") -> Token:
     """Read the token in `text`, whatever a mail, a terminal or an editor put around it. Raises `LocalError`.
 
-    `given_at` is the endpoint in the one-time code that fetched the token, or empty. It belongs to the first contact.
+    `given_at` is the endpoint in the join code that fetched the token, or empty. It belongs to the first contact.
     """
     content = _decode_content(extract_token(text))
     try:

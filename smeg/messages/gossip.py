@@ -101,7 +101,7 @@ class DuplicateCheckContacts(Struct, frozen=True):
     restored: int
     """When this daemon's state was last restored from a backup, as Unix time; 0 if never."""
     counter: int
-    """The sequence number of the newest member record that this daemon has signed."""
+    """The sequence number of the newest node record that this daemon has signed."""
 
 
 class DuplicatePaused(Struct, frozen=True):
@@ -154,7 +154,7 @@ class KeyQueried(Struct, frozen=True):
 
 
 class MembersFoundAt(Struct, frozen=True):
-    """The endpoints at which members answered when this node redeemed their short invitation codes. The members'
+    """The endpoints at which members answered when this node redeemed their short codes. The members'
     records may lack these endpoints."""
 
     mesh: str

@@ -13,7 +13,7 @@ from smeg.model.tunnels.interface import InterfaceState, PeerStats
 
 
 class DevicesServed(Struct, frozen=True):
-    """The devices (plain WireGuard `clients`, such as phones) that have this node as their primary or backup peer."""
+    """The devices (`clients`) that have this node as their primary or spare peer."""
 
     mesh: str
     clients: tuple[Device, ...]

@@ -39,7 +39,7 @@ class MembersChanged(Struct, frozen=True):
     forgotten: Mapping[NodeKey, Member] = field(default_factory=dict)
     """Offline nodes that an admin has removed with `forget`."""
     past_end: Mapping[NodeKey, Member] = field(default_factory=dict)
-    """The `expired` nodes whose limits have ended. An admin can extend them."""
+    """The `expired` nodes whose restrictions have ended. An admin can extend them."""
     departed: Mapping[NodeKey, Member] = field(default_factory=dict)
     """Nodes that have left, were evicted or have an expired certificate. The inventory says which could return."""
     orphaned: Mapping[NodeKey, Member] = field(default_factory=dict)

@@ -25,7 +25,14 @@ from smeg.model.devices.numbers import device_addresses
 from smeg.model.membership.annex_table import Annexes, AnnexTable, annexes_with_label
 from smeg.model.membership.members import Members
 from smeg.model.membership.precedence import Tenure, tenure_of
-from smeg.model.routes.shares import Share, allowed_shares, first_sites, held_range, is_ipv4_wanted, range_holders
+from smeg.model.routes.shares import (
+    Share,
+    allowed_shares,
+    first_sites,
+    held_mapped_subnet,
+    is_ipv4_wanted,
+    mapped_subnet_holders,
+)
 from smeg.model.routes.sites import Sites
 from smeg.model.settings.dns_records import SubnetHost
 from smeg.model.settings.merged_state import NO_CLOCK
@@ -100,29 +107,29 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         return [each.site for each in self.shares.get(host, ())]
 
     @cached_property
-    def ranges(self) -> Mapping[Share, IPv4Network]:
-        """For each shared subnet, its *range*: the addresses for its 1:1 NAT, unless another site has won them."""
-        holders = range_holders(self.shares)
-        ranges: dict[Share, IPv4Network] = {}
+    def mapped_subnets(self) -> Mapping[Share, IPv4Network]:
+        """For each shared subnet, its mapped subnet (1:1 NAT), unless another site has won that."""
+        holders = mapped_subnet_holders(self.shares)
+        mapped_subnets: dict[Share, IPv4Network] = {}
         for of_member in self.shares.values():
             for share in of_member:
-                if found := held_range(self.network, share, holders):
-                    ranges[share] = found
-        return ranges
+                if found := held_mapped_subnet(self.network, share, holders):
+                    mapped_subnets[share] = found
+        return mapped_subnets
 
     @cached_property
     def sites(self) -> Sites:
-        """The ranges of the shared subnets by location, and the addresses of the services."""
-        with_range = (share for of_member in self.shares.values() for share in of_member if share in self.ranges)
-        permanent_last = sorted(with_range, key=lambda share: -share.tenure)  # The last range of a location wins.
-        ranges = {share.location: self.ranges[share] for share in permanent_last}
+        """The mapped subnets by location, and the addresses of the services."""
+        mapped = (share for of_member in self.shares.values() for share in of_member if share in self.mapped_subnets)
+        permanent_last = sorted(mapped, key=lambda share: -share.tenure)  # The last share of a location wins.
+        mapped_subnets = {share.location: self.mapped_subnets[share] for share in permanent_last}
 
         # A service keeps its address without a healthy provider, because nginx does not start if a name is unknown.
-        held = set(ranges.values())
+        held = set(mapped_subnets.values())
         for service in self.settings.service_addresses.values():
             if service.network not in held:
-                ranges[service.name, service.network] = service.network
-        return Sites(ranges, first_sites(self.shares))
+                mapped_subnets[service.name, service.network] = service.network
+        return Sites(mapped_subnets, first_sites(self.shares))
 
     @cached_property
     def listings_with_evicted(self) -> Mapping[bytes, list[Listing]]:
@@ -137,7 +144,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def listings(self) -> Mapping[bytes, list[Listing]]:
-        """By key, the valid devices and the peers that list them. A device is disabled once its limit has ended."""
+        """By key, the valid devices and the peers that list them. One whose restriction has ended is disabled."""
         valid: dict[bytes, list[Listing]] = {}
         for key, listings in self.listings_with_evicted.items():
             if key not in self.evicted_devices:
@@ -159,7 +166,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     def tenure_of_device(self, peer: NodeKey, device: device_list.Device) -> Tenure:
         """The weaker (higher) of the device's own tenure and that of its primary peer."""
-        has_expiry = device.expires < device_list.NEVER or self.settings.limit_of_device(device).ends is not None
+        has_expiry = device.expires < device_list.NEVER or self.settings.restriction_of_device(device).ends is not None
         own = Tenure.TEMPORARY_DEVICE if has_expiry else Tenure.PERMANENT
         return max(own, tenure_of(self.members[device.primary_peer or peer]))
 
@@ -168,7 +175,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         """The half-open interval in which this state is valid, in seconds since 1970. Both bounds are expiries: of a
         device, of the admin's certificate in an eviction, or of a member's former address."""
         device_expiries = [device.expires for device in device_list.listed_by_anybody(self.annexes)]
-        device_expiries += [limit.ends for limit in self.settings.device_limits.values() if limit.ends is not None]
+        device_expiries += [each.ends for each in self.settings.device_restrictions.values() if each.ends is not None]
 
         eviction_annexes = annexes_with_label(self.annexes, evictions.LABEL)
         admin_expiries: list[float] = []

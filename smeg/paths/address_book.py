@@ -58,7 +58,7 @@ class AddressBook:
         self._untrusted: set[tuple[str, bytes]] = set()
         """The dialled keys that have not yet proven their membership."""
         self._code_endpoints: dict[str, Mapping[bytes, Endpoint]] = {}
-        """By mesh and CURVE key: the endpoint from a short invitation code at which the member replied."""
+        """By mesh and CURVE key: the endpoint from a short code at which the member replied."""
         self._reflectors: dict[str, set[bytes]] = {}
         """By mesh, while no members are known: the keys that were asked to mirror a duplicate-identity challenge."""
         self.curves = MemberCurveKeys(self._members)

@@ -2,7 +2,7 @@
 
 `smeg/paths/derived_paths.py` determines the *neighbours*, the members that become WireGuard peers, and which tunnel
 leads to which member. The prefixes that are routed through a member go into the same tunnel as its address. A pruned
-member gets no routes, so none leads into a dead tunnel. `static_clients` are devices, such as phones.
+member gets no routes, so none leads into a dead tunnel.
 `hops.to` and `hops.via` give the neighbour that gets a member's packets, and `hops.default` gets those of all others.
 
 WireGuard gives each prefix to one peer, and each packet to the peer with the longest match. So the prefixes of two
@@ -100,7 +100,7 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
 
     # These may only handshake: the keys of reachability tests, and devices for which this node is only the standby.
     without_prefixes = (*view.dial_back_keys, *view.standby_keys)
-    wanted = (*(device.wireguard for device in view.static_clients), *without_prefixes)
+    wanted = (*(device.wireguard for device in view.served_devices), *without_prefixes)
     taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
     others = dict(_device_peers(view, taken)) | {key: WgPeer(key) for key in without_prefixes if key not in taken}
     blocked = subnets_to_blackhole(view, chain(peers.values(), others.values()))
@@ -133,8 +133,8 @@ def _resolve_claims(view: View, keys: Iterable[NodeKey], claim: Callable[[Member
 
 def _device_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes, WgPeer]]:
     """The tunnels with devices. `taken` are the WireGuard keys of members."""
-    assigned = set(view.device_ipv4.values()) if view.static_clients else set()
-    for device in view.static_clients:
+    assigned = set(view.device_ipv4.values()) if view.served_devices else set()
+    for device in view.served_devices:
         key = device.wireguard
         prefix = host_prefix(overlay_address(view.mesh, key))
         if key in taken or _is_member_address(prefix, view):
@@ -161,7 +161,7 @@ def _reserved_addresses(view: View) -> set[IPv6Network]:
     """The addresses of this node's devices and of members' rotated keys, which no route may claim. Another peer may
     list these keys as its devices, and a prefix for two WireGuard peers would block every change of the interface."""
     old_keys = (view.members[key].certified.former for key in view.rekeyed if key in view.members)
-    keys = (*(device.wireguard for device in view.static_clients), *(each.wireguard for each in old_keys if each))
+    keys = (*(device.wireguard for device in view.served_devices), *(each.wireguard for each in old_keys if each))
     return {host_prefix(overlay_address(view.mesh, key)) for key in keys}
 
 

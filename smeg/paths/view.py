@@ -35,10 +35,10 @@ class View(Struct, frozen=True, dict=True):
     """Seconds between the packets with which a client keeps its NAT mapping open."""
     own_routes: tuple[Route, ...] = ()
     """Routes for packets from this node's own address, where they differ from `routes`."""
-    static_clients: tuple[Device, ...] = ()
+    served_devices: tuple[Device, ...] = ()
     """The devices that have their tunnel with this node."""
     standby_keys: tuple[bytes, ...] = ()
-    """The keys of devices for which this node is the backup peer. They may handshake here, but get no allowed IPs."""
+    """The keys of devices for which this node is the spare peer. They may handshake here, but get no allowed IPs."""
     ipv4: tuple[Route, ...] = ()
     """IPv4 networks behind members, as IPv4-mapped prefixes. They get allowed IPs here, but no routes."""
     ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)

@@ -1,8 +1,8 @@
 """Decides when this node may take the static IPv4 address from its configuration (`ipv4Address`).
 
 Nodes publish only the *host number*, the host part of the address. A node takes it only while no other publishes it,
-not even one that is expired, *quarantined* (joined with an overused token) or *hidden* (ephemeral and long dead). Two
-nodes that take it at once both yield (`claims.py`), and retry in key order.
+not even one that is expired, *quarantined* (joined with an overused token) or *hidden* (ephemeral and long offline).
+Two nodes that take it at once both yield (`claims.py`), and retry in key order.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 `handle` stores the latest inputs of each mesh in its `RoutedMesh`. Then `act` takes these steps:
 
 1. `_update_mesh` verifies the advertisements that the members publish in their annexes, and passes the usable
-   ones to the `PathVector`. Those of a dead member are dropped, so the failure of a bridge acts as a withdrawal.
+   ones to the `PathVector`. Those of an offline member are dropped, so the failure of a bridge acts as a withdrawal.
 2. The `PathVector` chooses the shortest routes, with a hold-down before a longer one to prevent loops. It splits a
    prefix with several originators into `2**shard_bits` subnets, for load balancing.
 3. `_update_offers` withholds this node's offers that do not work: its exit node service, or its subnets (`shares`).

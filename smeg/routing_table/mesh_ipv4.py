@@ -5,10 +5,10 @@ A node publishes these in its annexes:
 - Its *number*, the host part of its address in the mesh's network. 0 means none.
 - Its *shares*, the subnets for which it is a router. A share's *location* is its subnet together with its *site*, a
   name that tells equal subnets in different places apart.
-- The *range* of each share: the mapped subnet that is 1:1 NATed to it. It is an `IPv4Network` if the user has
+- The *mapped subnet* of each share, which is 1:1 NATed to it. It is an `IPv4Network` if the user has
   configured it, the third octet in the mesh's network if it is allocated here, and 0 if there is none.
 
-A new node *claims* a number or a range only once it knows those of the others. `claims.py` resolves any conflicts.
+A new node *claims* a number or a mapped subnet only once it knows those of the others. `claims.py` resolves conflicts.
 
 Unless an admin has enabled IPv4 for all, a member has an address only while it uses or is an IPv4 exit node, any member
 shares a subnet or asks for IPv4, or a device has an IPv4 address.
@@ -25,14 +25,14 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.errors import Problem
 from smeg.model.addressing import ipv4
-from smeg.model.addressing.seniority import loss_key, number_claim, range_claim
+from smeg.model.addressing.seniority import loss_key, mapped_subnet_claim, number_claim
 from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.membership.precedence import Tenure, prefer_permanent, tenure_of
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes import problems
 from smeg.model.routes import shares as subnets
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter
-from smeg.model.routes.shares import Location, Range, Share
+from smeg.model.routes.shares import Location, MappedSubnet, Share
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.routing_table.claims import Conflict, OwnClaims
 from smeg.routing_table.configured_address import ConfiguredAddress
@@ -42,7 +42,7 @@ TAKEOVER_DELAY = 3.0
 """Seconds for which a member's daemon may be down before another member takes over its shared subnets. A restart is
 quicker, and then no connection is reset."""
 LOSS_REPORT_SECONDS = 24 * 3600.0
-"""Seconds for which `status` says that this node has lost its address or a range."""
+"""Seconds for which `status` says that this node has lost its address or a mapped subnet."""
 
 
 class Ipv4Changes(NamedTuple):
@@ -69,7 +69,7 @@ class MeshIpv4:
         self._fallback_number = 0
         """The number from before the configured one was taken. The node falls back to it after losing a conflict."""
         self.shares: tuple[Share, ...] = ()
-        """The subnets that this node is configured to share, with their ranges."""
+        """The subnets that this node is configured to share, with their mapped subnets."""
         self.offered: tuple[Share, ...] = ()
         """The `shares` that this node publishes."""
         self.imports = PrefixFilter()
@@ -82,14 +82,14 @@ class MeshIpv4:
         self._claims = OwnClaims(own)
         self._yielded: set[str] = set()
         """The claims that this node has given up, while its annexes still have them."""
-        self._lost_ranges: set[Range] = set()
-        """Automatic ranges lost in conflicts. They stay the last choice for good, as a competitor may return to one."""
+        self._lost_mapped_subnets: set[MappedSubnet] = set()
+        """Automatic ones lost in conflicts. They stay the last choice for good, as a competitor may return to one."""
         self.seniority: Mapping[str, int] = {}
         """The ages of this node's contested claims, the start time of a configured one, and its recent losses."""
         self._losses: list[tuple[_Loss, float]] = []
-        """The reports of addresses and ranges that were lost in conflicts, and until when each is shown."""
+        """The reports of addresses and mapped subnets that were lost in conflicts, and until when each is shown."""
         self._unmet_problems: list[Problem] = []
-        """Problems for the number and the configured ranges that this node cannot get."""
+        """Problems for the number and the configured mapped subnets that this node cannot get."""
         self._numbers: Mapping[NodeKey, int] = {}
         """The numbers of the other members. Empty if this node has no address."""
         self._addresses: TrackedMap[NodeKey, IPv6Network] = TrackedMap()
@@ -97,7 +97,7 @@ class MeshIpv4:
         """The network and the host numbers from which `_addresses` was computed."""
         self._subnet_routers: Mapping[IPv4Network, NodeKey] = {}
         self.shared_by_others: Collection[IPv4Network] = ()
-        """The subnets and ranges that other members publish, whether or not they are online."""
+        """The subnets and mapped subnets that other members publish, whether or not they are online."""
         self._inherited_routers: Mapping[IPv4Network, bytes] = {}
         """The WireGuard keys of the previous daemon's routers, until the next `update`."""
         self.impaired: Mapping[NodeKey, Container[IPv6Network]] = {}
@@ -132,7 +132,7 @@ class MeshIpv4:
         wall: int,
         now: float,
     ) -> Ipv4Changes:
-        """Choose this node's address and ranges, and the router for each shared subnet.
+        """Choose this node's address and mapped subnets, and the router for each shared subnet.
 
         `facts` has the members and what they publish. `wanted` are the subnets that this node is to share now.
         `needed`: it needs an address in any case."""
@@ -143,7 +143,7 @@ class MeshIpv4:
         self._unmet_problems = []
 
         self._resume(facts, wall, now)
-        self._choose_ranges(facts, wanted, now)
+        self._choose_mapped_subnets(facts, wanted, now)
         self._update_number(facts, needed, wall, now)
 
         is_synced = self.initial_sync is InitialSync.COMPLETE
@@ -203,10 +203,11 @@ class MeshIpv4:
         return routers
 
     def accepts(self, network: IPv4Network) -> bool:
-        """Whether to route a network. Ranges bypass the import filter, as they cannot shadow the host's networks. A
-        subnet's own prefix leads to only one of the sites that share it, so it waits until all members are known."""
-        is_range = network.subnet_of(self._network)
-        if is_range:
+        """Whether to route a network. Mapped subnets bypass the import filter, as they cannot shadow the host's
+        networks. A subnet's own prefix leads to only one of the sites that share it, so it waits until all members are
+        known."""
+        is_mapped_subnet = network.subnet_of(self._network)
+        if is_mapped_subnet:
             return True
         return self.imports.permits(network) and not self.initial_sync.is_awaited
 
@@ -221,7 +222,7 @@ class MeshIpv4:
         return before != self.offered
 
     def _resume(self, facts: MeshFacts, wall: int, now: float) -> None:
-        """Adopt the number and the ranges in this node's published annexes, which may be from before a restart."""
+        """Adopt the number and the mapped subnets in this node's published annexes, which may predate a restart."""
         own_annexes = facts.annexes.get(self._own, {})
         number = ipv4.published_numbers({self._own: own_annexes}).get(self._own, 0)
         claims = _claim_names(number, facts.shares.get(self._own, ()))
@@ -241,8 +242,8 @@ class MeshIpv4:
             self._losses.append((loss, now + LOSS_REPORT_SECONDS))
         return False
 
-    def _choose_ranges(self, facts: MeshFacts, wanted: Collection[Share], now: float) -> None:
-        """Set `shares` to the `wanted` subnets that the certificate allows, each with a range if it can get one."""
+    def _choose_mapped_subnets(self, facts: MeshFacts, wanted: Collection[Share], now: float) -> None:
+        """Set `shares` to the `wanted` subnets that the certificate allows, with mapped subnets where possible."""
         grant = facts.members[self._own].certified.grant
         allowed = [share for share in wanted if subnets.may_share(grant, share)]
         self.refused = frozenset(share.network for share in wanted) - {share.network for share in allowed}
@@ -250,76 +251,82 @@ class MeshIpv4:
             self.shares = ()
             return
 
-        kept, holders = self._defend_ranges(facts, now)
-        if self.initial_sync.is_awaited:  # A new range is claimed only once those of the others are known.
+        kept, holders = self._defend_mapped_subnets(facts, now)
+        if self.initial_sync.is_awaited:  # A new mapped subnet is claimed only once those of the others are known.
             allowed = [share for share in allowed if share.location in kept.values()]
 
-        # An automatic range is a third octet, so those of the service addresses are reserved.
+        # An automatic mapped subnet is a third octet, so those of the service addresses are reserved.
         services = facts.settings.service_addresses.values()
         reserved = {each.address.packed[2] for each in services if each.address in self._network}
-        chosen = subnets.allocate_ranges(allowed, holders, self._lost_ranges, reserved)
-        self.shares = tuple(self._drop_taken_range(share, holders) for share in chosen)
+        chosen = subnets.allocate_mapped_subnets(allowed, holders, self._lost_mapped_subnets, reserved)
+        self.shares = tuple(self._drop_taken_mapped_subnet(share, holders) for share in chosen)
 
-    def _defend_ranges(self, facts: MeshFacts, now: float) -> tuple[dict[Range, Location], dict[Range, Location]]:
-        """Resolve the conflicts over this node's ranges. Returns the (site, subnet) of those it keeps, and of all."""
+    def _defend_mapped_subnets(
+        self, facts: MeshFacts, now: float
+    ) -> tuple[dict[MappedSubnet, Location], dict[MappedSubnet, Location]]:
+        """Resolve the conflicts over this node's mapped subnets. Returns where the kept ones are, and where all are."""
         current = self.shares
         if not current:  # This node's annexes may still have the shares from before a restart.
             published = facts.shares.get(self._own, ())
-            current = tuple(share for share in published if range_claim(share.range) not in self._yielded)
-        held = [replace(share, tenure=self._tenure) for share in current if share.range]
+            current = tuple(
+                share for share in published if mapped_subnet_claim(share.mapped_subnet) not in self._yielded
+            )
+        held = [replace(share, tenure=self._tenure) for share in current if share.mapped_subnet]
 
-        kept = {share.range: share.location for share in held if self._try_keep_range(share, facts, now)}
+        kept = {
+            share.mapped_subnet: share.location for share in held if self._try_keep_mapped_subnet(share, facts, now)
+        }
         for share in held:
-            is_automatic = isinstance(share.range, int)
-            if is_automatic and share.range not in kept:
-                self._lost_ranges.add(share.range)
+            is_automatic = isinstance(share.mapped_subnet, int)
+            if is_automatic and share.mapped_subnet not in kept:
+                self._lost_mapped_subnets.add(share.mapped_subnet)
 
         others = {node: listed for node, listed in facts.shares.items() if node != self._own}
-        # The key order matters: if the routers of one site have several ranges, all of them take the first.
-        in_agreed_order = subnets.range_holders({**others, self._own: held})
-        # Later operands override the holder: of the ranges that others claim, this node holds only those it has kept.
-        return kept, in_agreed_order | subnets.range_holders(others) | kept
+        # The key order matters: if the routers of one site have several mapped subnets, all of them take the first.
+        in_agreed_order = subnets.mapped_subnet_holders({**others, self._own: held})
+        # Later operands override the holder: of the mapped subnets that others claim, this node holds only the kept.
+        return kept, in_agreed_order | subnets.mapped_subnet_holders(others) | kept
 
-    def _try_keep_range(self, share: Share, facts: MeshFacts, now: float) -> bool:
-        """Whether this node keeps the range of one of its shares, which other locations may claim, too."""
+    def _try_keep_mapped_subnet(self, share: Share, facts: MeshFacts, now: float) -> bool:
+        """Whether this node keeps the mapped subnet of one of its shares, which other locations may claim, too."""
         members = facts.members
         by_node = facts.shares
-        claim = range_claim(share.range)
-        competitors = self._range_competitors(share, facts)
+        claim = mapped_subnet_claim(share.mapped_subnet)
+        competitors = self._mapped_subnet_competitors(share, facts)
         if not competitors or self._is_held_by_own_site(share, facts):
             return self._claims.try_keep(Conflict(claim, competitors=(), holder=None), members, facts.annexes, now)
 
-        is_published = any(each.range == share.range for each in by_node.get(self._own, ()))
+        is_published = any(each.mapped_subnet == share.mapped_subnet for each in by_node.get(self._own, ()))
         if not is_published:
-            # The others do not know this range now, so it is lost once an equal takes it.
+            # The others do not know this mapped subnet now, so it is lost once an equal takes it.
             contenders = prefer_permanent([self._own, *competitors], lambda node: tenure_of(members[node]))
             return contenders == [self._own]
 
         as_others_see_it = {**by_node, self._own: self._with_ages((share,), by_node)}
-        winning_location = subnets.range_holders(as_others_see_it)[share.range]
+        winning_location = subnets.mapped_subnet_holders(as_others_see_it)[share.mapped_subnet]
         holder = min((node for node, location in competitors.items() if location == winning_location), default=None)
 
-        mapped = subnets.range_of(self._network, share)
+        mapped = subnets.mapped_subnet_of(self._network, share)
         assert mapped is not None, "only a share that has a range can lose it"
         name, by_tenure = self._winner(facts, holder or min(competitors))
         loss = _Loss(loss_key(mapped), problems.mapped_subnet_lost(share.network, mapped, name, by_tenure))
         return self._defend(Conflict(claim, competitors, holder), facts, loss, now)
 
-    def _range_competitors(self, share: Share, facts: MeshFacts) -> dict[NodeKey, Location]:
-        """The other members that publish this share's range for another location, each with that location."""
+    def _mapped_subnet_competitors(self, share: Share, facts: MeshFacts) -> dict[NodeKey, Location]:
+        """The other members that publish this share's mapped subnet for another location, each with that location."""
         competitors = {}
         for node, shares in facts.shares.items():
             if node == self._own:
                 continue
             for other in shares:
-                if other.range == share.range and other.location != share.location:
+                if other.mapped_subnet == share.mapped_subnet and other.location != share.location:
                     competitors[node] = other.location
         return competitors
 
     def _is_held_by_own_site(self, share: Share, facts: MeshFacts) -> bool:
-        """Whether another router of the same location holds a contested range, and so holds it for both."""
-        holders_among_others = subnets.range_holders({**facts.shares, self._own: ()})
-        return holders_among_others[share.range] == share.location
+        """Whether another router of the same location holds a contested mapped subnet, and so holds it for both."""
+        holders_among_others = subnets.mapped_subnet_holders({**facts.shares, self._own: ()})
+        return holders_among_others[share.mapped_subnet] == share.location
 
     def _winner(self, facts: MeshFacts, node: NodeKey) -> tuple[str, bool]:
         """The name of a competitor, and whether it wins because this node is temporary."""
@@ -327,20 +334,20 @@ class MeshIpv4:
 
     def _with_ages(self, own: Collection[Share], by_node: Mapping[NodeKey, Collection[Share]]) -> tuple[Share, ...]:
         """These shares of this node, with the published age of their claims (`held_for`), as the others see it."""
-        seconds = {share.range: share.held_for for share in by_node.get(self._own, ())}
-        return tuple(replace(share, held_for=seconds.get(share.range, 0), tenure=self._tenure) for share in own)
+        seconds = {share.mapped_subnet: share.held_for for share in by_node.get(self._own, ())}
+        return tuple(replace(share, held_for=seconds.get(share.mapped_subnet, 0), tenure=self._tenure) for share in own)
 
-    def _drop_taken_range(self, share: Share, ranges: Mapping[Range, Location]) -> Share:
-        """Drop a configured range while another site has it, and record the problem. It is not replaced by another."""
-        if not isinstance(share.range, IPv4Network):
+    def _drop_taken_mapped_subnet(self, share: Share, holders: Mapping[MappedSubnet, Location]) -> Share:
+        """Drop a configured mapped subnet while another site has it, and record the problem. No other replaces it."""
+        if not isinstance(share.mapped_subnet, IPv4Network):
             return share
-        holder = ranges.get(share.range, share.location)
+        holder = holders.get(share.mapped_subnet, share.location)
         if holder == share.location:
             return share
 
         site, _ = holder
-        self._unmet_problems.append(problems.mapped_subnet_taken(share.network, share.range, site))
-        return replace(share, range=0)
+        self._unmet_problems.append(problems.mapped_subnet_taken(share.network, share.mapped_subnet, site))
+        return replace(share, mapped_subnet=0)
 
     def _choose_number(self, facts: MeshFacts, wall: int, now: float) -> None:
         """Defend the current number, take the configured one if it is free, and otherwise make sure to have any."""
@@ -398,7 +405,7 @@ class MeshIpv4:
         return IPv4Interface((self._network[self.number], self._network.prefixlen)) if self.number else None
 
     def remote_subnets(self) -> tuple[IPv4Network, ...]:
-        """The subnets that are reached through other members, without their ranges."""
+        """The subnets that are reached through other members, without their mapped subnets."""
         return tuple(network for network in sorted(self._subnet_routers) if not network.subnet_of(self._network))
 
     def addresses(self) -> Mapping[NodeKey, IPv6Network]:
@@ -423,7 +430,7 @@ class MeshIpv4:
 
 
 def _claim_names(number: int, own: Collection[Share]) -> set[str]:
-    claims = {range_claim(share.range) for share in own if share.range}
+    claims = {mapped_subnet_claim(share.mapped_subnet) for share in own if share.mapped_subnet}
     if number:
         claims.add(number_claim(number))
     return claims

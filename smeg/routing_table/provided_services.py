@@ -117,4 +117,4 @@ class ProvidedServices:
 
 def _share(service: ServiceAddress) -> Share:
     """The address is its own mapped subnet, so it never moves and no import filter applies to it."""
-    return Share(service.network, site=service.name, range=service.network)
+    return Share(service.network, site=service.name, mapped_subnet=service.network)

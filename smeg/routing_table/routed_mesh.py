@@ -151,9 +151,9 @@ class RoutedMesh:
         peers = {}
         blocked = frozenset[IPv6Network]()
         for address, (via, device) in facts.devices.items():
-            if facts.settings.limit_of_device(device).has_ended(facts.wall):
-                backup_peer = facts.members.get(NodeKey(device.details.spare)) if device.details is not None else None
-                own_peers = [peer for peer in (facts.members[via], backup_peer) if peer is not None]
+            if facts.settings.restriction_of_device(device).has_ended(facts.wall):
+                spare_peer = facts.members.get(NodeKey(device.details.spare)) if device.details is not None else None
+                own_peers = [peer for peer in (facts.members[via], spare_peer) if peer is not None]
                 if any(is_unsupported(peer.record.protocol) for peer in own_peers):
                     blocked |= {host_prefix(address)}
             elif via != self._own:
@@ -233,9 +233,11 @@ class RoutedMesh:
         awaiting = self.offers.awaiting_checks
         not_advertised = awaiting.union(self.withheld)
         withheld_shares = (share for share in shares if mapped(share.network) in not_advertised)
-        # An automatic range is inside the mesh's network, which is routed anyway.
-        ranges = (mapped(share.range) for share in withheld_shares if isinstance(share.range, IPv4Network))
-        unserved = frozenset(filter(self.may_offer, (*awaiting, *ranges, *behind_bridge)))
+        # An automatic mapped subnet is inside the mesh's network, which is routed anyway.
+        mapped_subnets = (
+            mapped(share.mapped_subnet) for share in withheld_shares if isinstance(share.mapped_subnet, IPv4Network)
+        )
+        unserved = frozenset(filter(self.may_offer, (*awaiting, *mapped_subnets, *behind_bridge)))
         self.must_publish |= unserved != self.unserved
         self.unserved = unserved
 

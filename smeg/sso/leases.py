@@ -10,7 +10,7 @@ import logging
 from collections.abc import Callable, Collection, Iterable
 from functools import partial
 
-from smeg.client.device_file_names import BACKUP_SUFFIX, file_name
+from smeg.client.device_file_names import SPARE_SUFFIX, file_name
 from smeg.client.device_peers import choose_peer
 from smeg.client.devices import NewFiles, await_guest_tag, new_device
 from smeg.client.inviting import CODE_SECONDS, create_token
@@ -118,7 +118,7 @@ class Leases:
         # The apps name a tunnel after its file.
         files["file_name"] = file_name(listed["mesh"]["name"])
         if "spare" in files:
-            files["spare_file_name"] = file_name(listed["mesh"]["name"], BACKUP_SUFFIX)
+            files["spare_file_name"] = file_name(listed["mesh"]["name"], SPARE_SUFFIX)
         return files
 
     def _place_device(self, name: str, tags: list[str], policy: Policy, is_android: bool) -> NewFiles:

@@ -60,7 +60,7 @@ class PayloadKind(bytes, Enum):
     REFUSED = b"X"
     """To a joining node: code, message and hint of the problem."""
     REFRESH = b"E"
-    """The newest epoch (the leader's liveness round) and a hash of the member list, then the members' acknowledgements:
+    """The newest epoch (the round of the roll call) and a hash of the member list, then the members' acknowledgements:
     see `actors/heartbeat/roll_call.py`."""
     BEAT = b"B"
     """A heartbeat. Its body is a fixed struct instead of items."""

@@ -16,7 +16,7 @@ DEFAULT_WIREGUARD_PORT = 51820
 def peer_ports(gossip: int, wireguard: Iterable[int], codes: Iterable[int] = ()) -> list[Port]:
     """The required ports, without 0 and duplicates. The optional UDP port for heartbeats is not listed.
 
-    `codes` are the TCP ports for short invitation codes. Each has the number of its mesh's WireGuard port.
+    `codes` are the TCP ports for short codes. Each has the number of its mesh's WireGuard port.
     """
     tcp = (gossip, *sorted(codes))
     udp = sorted(wireguard)

@@ -57,11 +57,11 @@ def test_a_device_that_its_peer_hides_is_banned():
     world.hire(peer)
     phone = peer.add_device("phone")
     admin.does("grant", "phone", "--owner", "ada")
-    devices = peer.disk.load().meshes[0].statics
+    devices = peer.disk.load().meshes[0].devices
 
-    def restart_with(statics):
+    def restart_with(saved):
         peer.kill()
-        peer.disk.save_mesh(replace(peer.disk.load().meshes[0], statics=statics))
+        peer.disk.save_mesh(replace(peer.disk.load().meshes[0], devices=saved))
         peer.start()
         world.run(20)
 

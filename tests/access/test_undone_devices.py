@@ -88,9 +88,9 @@ def test_other_devices_keep_their_access(hosts):
 
 def test_a_renewal_keeps_the_time_on_which_the_address_and_the_tags_depend(hosts):
     _, stolen, peer = hosts
-    (before,) = peer.disk.load().meshes[0].statics
+    (before,) = peer.disk.load().meshes[0].devices
     ask_peer(stolen, peer, "renew-device")
-    (after,) = peer.disk.load().meshes[0].statics
+    (after,) = peer.disk.load().meshes[0].devices
     assert before.details.added == after.details.added < after.details.key_made.at
 
 

@@ -13,7 +13,7 @@ from smeg.commands.rules import ALLOWED
 from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import derived_network
-from smeg.model.routes.shares import range_of
+from smeg.model.routes.shares import mapped_subnet_of
 from smeg.util.replacing import replace
 from tests.acl.offices import offices
 from tests.control.route_views import views
@@ -118,5 +118,5 @@ def test_why_answers_for_a_machine_in_a_network_that_is_shared_both_ways() -> No
     found = RulesReport(views(meshes, meshes.daemons["server"])[mesh], {}, WALL)
     for site, allowed in (("east", True), ("west", False)):
         (share,) = meshes.daemons[site].routes[mesh].shares
-        for source in (f"site:{site}", str(range_of(derived_network(mesh), share)[20])):
+        for source in (f"site:{site}", str(mapped_subnet_of(derived_network(mesh), share)[20])):
             assert found.why(source, "server", "22")["allowed"] is allowed

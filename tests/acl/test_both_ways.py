@@ -12,7 +12,7 @@ from smeg.acl.signed_rules import check
 from smeg.acl.targets import targets
 from smeg.documents.addresses import overlay_prefix
 from smeg.model.addressing import ipv4
-from smeg.model.routes.shares import range_of
+from smeg.model.routes.shares import mapped_subnet_of
 from tests.acl.offices import OFFICE, offices
 from tests.helpers.mesh_facts import facts_of
 from tests.routing_table.routed_meshes import Meshes
@@ -31,7 +31,7 @@ def let_in(world: Meshes, sources: str) -> set[str]:
     found = targets(checked.signed.access(entities), world.daemons["server"].key, [overlay_prefix(mesh), network])
     (own,) = (target for target in found if target.is_self)
     shared = (share for daemon in world.daemons.values() for share in daemon.routes[mesh].shares)
-    networks = {"plain": OFFICE} | {share.site: range_of(network, share) for share in shared}
+    networks = {"plain": OFFICE} | {share.site: mapped_subnet_of(network, share) for share in shared}
     return {name for name, each in networks.items() if own.allows(IPv4Network(each[20]), SSH)}
 
 

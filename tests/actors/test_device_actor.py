@@ -244,7 +244,7 @@ def leads_beyond(bench: Bench) -> bool:
     return state.unmarked_routes == (BEYOND,) and any(BEYOND in peer.allowed_ips for peer in state.peers.values())
 
 
-def test_an_adopted_interface_is_unchanged_until_routes_and_static_clients_are_known() -> None:
+def test_an_adopted_interface_is_unchanged_until_routes_and_devices_are_known() -> None:
     bench = restarted()
     assert bench.device.planned == []
     assert leads_beyond(bench)

@@ -4,7 +4,7 @@ from ipaddress import ip_network
 
 import pytest
 
-from smeg.client.device_file_names import BACKUP_SUFFIX, file_name, is_valid_file_name
+from smeg.client.device_file_names import SPARE_SUFFIX, file_name, is_valid_file_name
 from smeg.client.device_plan import plan_files
 from smeg.client.device_warnings import endpoint_warnings, notes, other_warnings
 from smeg.edges.device_host import search_domains
@@ -150,7 +150,7 @@ def test_only_plain_domains_of_the_last_search_line_are_copied(tmp_path):
 
 def test_files_get_different_names_that_the_apps_accept():
     names = ("phone", "aux", "Jürgens-Handy", "jurgens-handy", "手机", "phone-of-the-family-1", "phone-of-the-family-2")
-    files = [file_name(label(name), suffix) for name in names for suffix in ("", BACKUP_SUFFIX)]
+    files = [file_name(label(name), suffix) for name in names for suffix in ("", SPARE_SUFFIX)]
     assert files[:2] == ["phone.conf", "phone-spare.conf"]
     assert len(set(filter(is_valid_file_name, files)) - {"aux.conf"}) == len(files)
 

@@ -118,7 +118,7 @@ def test_ip_prints_one_address_or_nothing(daemon: CannedDaemon, ipv4, options, s
     assert (result.exit_code, result.stdout) == (status, printed)
 
 
-def test_ip_says_why_a_given_name_has_no_address(daemon: CannedDaemon) -> None:
+def test_ip_says_why_a_dns_record_has_no_address(daemon: CannedDaemon) -> None:
     problem = {"code": "unknown-node", "message": "nas leads to a node that is no longer a member", "hint": "remove it"}
     daemon.answers["show"] = {"address": None, "ipv4": None, "problem": problem}
     result = run(daemon, "ip", "nas")

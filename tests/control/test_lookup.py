@@ -1,4 +1,4 @@
-"""`show`, `ip`, `ping` and `why` find members, devices and given names in the same way."""
+"""`show`, `ip`, `ping` and `why` find members, devices and DNS records in the same way."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def show(host: Host, text: str | None) -> Any:
 
 
 @pytest.mark.parametrize("name", ["wiki", "Wiki.demo.smeg.", "any.apps.demo.smeg"])
-def test_a_given_name_leads_to_its_member(hosts: list[Host], name: str) -> None:
+def test_a_dns_record_leads_to_its_member(hosts: list[Host], name: str) -> None:
     admin, other = hosts
     wall, found = admin.runtime.wall(), show(admin, name)
     assert (found["member"]["name"], found["given_name"]["target"]) == (other.name, other.name)

@@ -272,7 +272,7 @@ def test_two_meshes_are_bridged(pair: Machines) -> None:
         reader.check("desktop", "chosen", address=members(pair, "work")["build"]["address"])
 
 
-def test_given_names_and_a_new_name_are_found(office: Machines) -> None:
+def test_dns_records_and_a_new_name_are_found(office: Machines) -> None:
     Reader(office, "subnet-routers#Share a subnet").paste("server", "desktop")
     with reading(office, "dns#Add a DNS record or rename a machine") as reader:
         reader.paste("server", "desktop")

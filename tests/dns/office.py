@@ -1,4 +1,4 @@
-"""A mesh with given names. Its member `gate` shares the network of an office, and has the endpoint vpn.example.org."""
+"""A mesh with DNS records. Its member `gate` shares the network of an office, and has the endpoint vpn.example.org."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tests.helpers.mesh_facts import facts_changed
 
 OFFICE = shares.Share(IPv4Network("192.168.1.0/24"), "office", 130)
 NAS = SubnetHost("office", IPv4Address("192.168.1.20"))
-MOVED = shares.range_of(derived_network(HOME.id), OFFICE)[20]
+MOVED = shares.mapped_subnet_of(derived_network(HOME.id), OFFICE)[20]
 WEB = member(HOME.label, 0, "web")
 GATE = HOME.founder("gate", given=grant(prefixes=("::/0",)))
 

@@ -66,7 +66,7 @@ def test_an_answer_that_cannot_be_corrected_is_not_passed_on() -> None:
     assert (bool(truncated.flags & dns.flags.TC), truncated.answer) == (True, [])
 
 
-def test_an_upstream_server_cannot_deny_that_a_given_name_exists() -> None:
+def test_an_upstream_server_cannot_deny_that_a_dns_record_exists() -> None:
     answer = dns.message.make_response(QUERY)
     answer.set_rcode(dns.rcode.NXDOMAIN)
     passed_on = (ToUpstream(QUERY, has_record).rewrite_answer(answer.to_wire()) for has_record in (True, False))

@@ -326,7 +326,7 @@ def test_where_wireguard_answered_is_remembered_and_only_ignored_when_it_is_dama
 def with_devices(*names: str, documents: tuple[bytes, ...] = (b"first",)) -> StoredMesh:
     keys = {name: digest(name.encode()) for name in names}
     devices = (Device(name, key, 2**31, DeviceDetails(key), is_listed=False) for name, key in keys.items())
-    return replace(mesh(documents=documents), statics=tuple(devices))
+    return replace(mesh(documents=documents), devices=tuple(devices))
 
 
 @pytest.mark.parametrize("full_at", ["mesh.json", "devices.json"])

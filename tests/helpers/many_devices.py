@@ -20,4 +20,4 @@ def with_many_devices(stored, peer, count, **details):
         ipv4 = choose_address(stored.id, derived_network(stored.id), peer, (), devices, number, is_listed)
         made = DeviceDetails(key, str(ipv4), added=1, **details)
         devices.append(Device(f"{number:x}", key, NEVER, made, is_listed=is_listed))
-    return replace(stored, statics=tuple(devices))
+    return replace(stored, devices=tuple(devices))

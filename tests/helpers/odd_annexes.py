@@ -168,7 +168,7 @@ class MeshWithLiar(World):
         details = device_details.DeviceDetails(
             phone, "10.20.192.5", WALL_START, True, self.victim.key, bytes(range(32)), bytes(96), file
         )
-        share = shares.Share(IPv4Network("192.168.1.0/24"), "oslo", shares.FIRST_RANGE, both_ways=True)
+        share = shares.Share(IPv4Network("192.168.1.0/24"), "oslo", shares.FIRST_MAPPED_OCTET, both_ways=True)
         proof = prove_keys(self.mesh, liar.key, new_key, liar.curve)
         offers = {
             prefix: Advertisement(prefix, (AdvertisedRoute((Hop("", liar.key, 0, 0, name="host1"),)),))

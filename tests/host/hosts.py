@@ -71,7 +71,9 @@ class Case:
         return HostSettings(routes, self.exit, self.shared, self.mode, answers_containers=self.answers_containers)
 
     def planned(self, is_filtered: bool = True) -> tuple[Layout, HostPlan]:
-        shares = tuple(replace(each, range=each.range or 130 + at) for at, each in enumerate(self.shared.ipv4))
+        shares = tuple(
+            replace(each, mapped_subnet=each.mapped_subnet or 130 + at) for at, each in enumerate(self.shared.ipv4)
+        )
         meshes = [replace(mesh, local_subnets=shares) for mesh in self.meshes]
         has_kill_switch = bool(self.exit.use_now or self.accepts_defaults)
         return plan_host(self.settings, meshes, self.facts, has_kill_switch, False, [51800], is_filtered)

@@ -42,7 +42,7 @@ PARTS = (
     # Devices.
     Part("tests/daemons/test_phones.py"),
     Part("tests/daemons/test_phone_at_home.py"),
-    Part("tests/daemons/test_backup_peers.py"),
+    Part("tests/daemons/test_spare_peers.py"),
     # Path MTU, relays and TCP.
     Part("tests/daemons/test_bad_links.py"),
     Part("tests/path_matrix/test_path_matrix.py", ("-k", "narrow_at_laptop or narrow_beyond or narrow_relay")),

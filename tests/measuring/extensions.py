@@ -30,7 +30,7 @@ def measure(size: int, days: int = 30) -> Iterator[tuple[str, str]]:
         for host in running:
             host.runtime.wall_error += DAY
         members = client.dashboard.find("demo").table.values()
-        assert sum((each.limit.ends or 0) > client.runtime.wall() for each in members) == size
+        assert sum((each.restriction.ends or 0) > client.runtime.wall() for each in members) == size
         if day in (1, 2, 3, days // 2, days):
             stored = [raw for raw in client.disk.load().meshes[0].documents if b'"setting":"limit:' in raw]
             storage = f"{len(stored)} stored limits of {sum(map(len, stored)) / 1000:.0f} kB in all"

@@ -144,7 +144,7 @@ def _seen_by(host: Member) -> dict[str, object]:
 
 
 def _devices_on_disk(host: Host) -> list[bytes]:
-    return [device.wireguard for mesh in host.disk.load().meshes for device in mesh.statics]
+    return [device.wireguard for mesh in host.disk.load().meshes for device in mesh.devices]
 
 
 def _columns(rows: Iterable[Mapping[str, object]], *names: str) -> list[str]:

@@ -28,7 +28,7 @@ FULL = Problem("store-failed", "the disk is full")
 
 def test_a_change_that_cannot_be_written_is_undone() -> None:
     committer = Committer(STORED)
-    committer.commit(Change(files=replace(STORED, statics=(PHONE,)), response={}), request_id=7)
+    committer.commit(Change(files=replace(STORED, devices=(PHONE,)), response={}), request_id=7)
     assert committer.is_writing_files
     assert committer.failed(1, FULL, 0.0) == [m.Reply(7, problem=FULL)]
     assert committer.stored == STORED
@@ -52,10 +52,10 @@ def test_a_repeated_change_does_not_overwrite_a_later_one() -> None:
     committer.commit(Change(files=replace(STORED, restored=5), retry=True))
     committer.act(Schedule(0.0))
     committer.failed(1, FULL, 0.0)
-    committer.commit(Change(files=replace(committer.stored, statics=(PHONE,))))
+    committer.commit(Change(files=replace(committer.stored, devices=(PHONE,))))
     committer.act(Schedule(1.0))
     committer.saved(2, 1.0)
-    assert committer.act(Schedule(RETRY_AFTER)) == [m.SaveMesh(replace(STORED, restored=5, statics=(PHONE,)), 1)]
+    assert committer.act(Schedule(RETRY_AFTER)) == [m.SaveMesh(replace(STORED, restored=5, devices=(PHONE,)), 1)]
 
 
 def test_a_command_that_waits_behind_a_failed_change_has_it_repeated_immediately() -> None:
@@ -75,7 +75,7 @@ def test_a_command_that_waits_behind_a_failed_change_has_it_repeated_immediately
 
 @pytest.mark.parametrize("may_fail", [False, True])
 def test_a_saved_change_is_reported_as_failed_only_if_it_needs_its_annexes(may_fail: bool) -> None:
-    committer, files = Committer(STORED), replace(STORED, statics=(PHONE,))
+    committer, files = Committer(STORED), replace(STORED, devices=(PHONE,))
     committer.commit(Change(files=files, response={}, waits_for_annexes=True, annexes_may_fail=may_fail), request_id=7)
     assert committer.saved(1, 0.0) == []
     committer.commit_annexes((b"annex",))

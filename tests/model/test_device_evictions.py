@@ -15,7 +15,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.profile import EMPTY_PROFILE
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
-from smeg.model.devices.device_list import LABEL as STATIC
+from smeg.model.devices.device_list import LABEL as DEVICES
 from smeg.model.devices.device_list import Device, body
 from smeg.model.devices.device_names import find_device
 from smeg.model.devices.evictions import LABEL, MAX_EVICTED, NOBODY, evicted_by_annexes, read_evictions, signed_body
@@ -98,7 +98,7 @@ def test_an_eviction_counts_whichever_member_publishes_it_until_the_admin_expire
     everybody = members([("one", EMPTY_PROFILE), ("two", EMPTY_PROFILE)])
     one, two = everybody
     gone = frozenset({PHONE.wireguard})
-    published = annexes({one: {STATIC: body((PHONE, LAPTOP))}, two: {LABEL: signed_by(HOME, gone)}})
+    published = annexes({one: {DEVICES: body((PHONE, LAPTOP))}, two: {LABEL: signed_by(HOME, gone)}})
 
     def left(known: Members, wall: int) -> set[str]:
         return {client.name for _, client in facts_of(HOME.id, known, published, wall=wall).devices.values()}
@@ -117,7 +117,7 @@ def test_a_device_is_named_by_its_name_its_peer_too_or_its_address() -> None:
     one, two = everybody
     by_name = {everybody[key].record.name: key for key in (one, two)}
     again = replace(PHONE, wireguard=b"\3" * 32)
-    published = annexes({by_name["one"]: {STATIC: body((PHONE, LAPTOP))}, by_name["two"]: {STATIC: body((again,))}})
+    published = annexes({by_name["one"]: {DEVICES: body((PHONE, LAPTOP))}, by_name["two"]: {DEVICES: body((again,))}})
     devices = facts_of(HOME.id, everybody, published).devices
     at = {client: overlay_address(HOME.id, client.wireguard) for client in (PHONE, LAPTOP, again)}
     assert find_device(devices, everybody, "laptop") == find_device(devices, everybody, "Laptop") == at[LAPTOP]
@@ -135,7 +135,7 @@ def test_a_device_is_named_by_its_name_its_peer_too_or_its_address() -> None:
 def test_a_member_goes_before_a_device_of_its_name() -> None:
     everybody = members([("one", EMPTY_PROFILE), ("phone", EMPTY_PROFILE)])
     one, _ = everybody
-    published = annexes({one: {STATIC: body((PHONE,))}})
+    published = annexes({one: {DEVICES: body((PHONE,))}})
     devices = facts_of(HOME.id, everybody, published).devices
     assert find_device(devices, everybody, "phone") is None
     assert find_device(devices, everybody, f"phone.{everybody[one].record.name}") is not None
@@ -164,7 +164,7 @@ def test_an_admin_evicts_a_device_of_another_peer_for_ever() -> None:
     assert caught.value.problem.code == "not-an-admin"
     admin.ask("evict", mesh="demo", node=f"phone.{peer.name}")
     assert made.run(5.0, lambda: all_know("laptop"))
-    assert made.run(5.0, lambda: [device.name for device in peer.disk.load().meshes[0].statics] == ["laptop"])
+    assert made.run(5.0, lambda: [device.name for device in peer.disk.load().meshes[0].devices] == ["laptop"])
     for host in (admin, peer):
         host.crash()
         host.start()

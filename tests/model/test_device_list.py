@@ -52,7 +52,7 @@ lists = st.lists(clients, max_size=8, unique_by=(lambda each: each.name, lambda 
 
 @QUICK
 @given(lists)
-def test_static_clients_are_read_as_they_were_written(published: tuple[Device, ...]) -> None:
+def test_devices_are_read_as_they_were_written(published: tuple[Device, ...]) -> None:
     assert read_devices([client.fields() for client in published]) == published
     world = Meshes("a")
     peer = world.add("peer", "a")
@@ -64,7 +64,7 @@ def test_static_clients_are_read_as_they_were_written(published: tuple[Device, .
 
 @QUICK
 @given(st.binary(max_size=200))
-def test_a_malformed_annex_admits_no_static_client(published: bytes) -> None:
+def test_a_malformed_annex_admits_no_device(published: bytes) -> None:
     world = Meshes("a")
     peer = world.add("peer", "a")
     mesh = world["a"].id
@@ -128,7 +128,7 @@ def test_of_two_peers_that_name_one_key_the_lower_counts_and_nobody_else_counts_
     assert valid_clients(world, {"stranger": (LAPTOP,)}) == {}
 
 
-def test_a_static_client_expires() -> None:
+def test_a_device_expires() -> None:
     world = Meshes("a")
     world.add("peer", "a")
     published = {"peer": (PHONE, LAPTOP)}
@@ -167,7 +167,7 @@ def test_they_come_and_go_by_name() -> None:
     assert [each.name for each in without_device(both, "phone")] == ["laptop"]
 
 
-def test_expired_static_clients_do_not_count_towards_the_limit() -> None:
+def test_expired_devices_do_not_count_towards_the_limit() -> None:
     full: tuple[Device, ...] = ()
     for number in range(MAX_DEVICES_PER_PEER):
         full = added(full, f"c{number}", expires=10)
@@ -255,9 +255,9 @@ def test_export_lets_a_device_in_and_delete_takes_it_out(tmp_path: Path) -> None
 def test_they_are_kept_with_the_mesh() -> None:
     identity, curve, wireguard = (Secret(bytes([number]) * 32) for number in (1, 2, 3))
     stored = create_mesh("home", identity, curve, wireguard, "smeg-home", 1, os.urandom, WALL)
-    assert parse(encode(stored), stored.id).statics == ()
-    kept = replace(stored, statics=(PHONE, LAPTOP))
-    assert parse(encode(kept), stored.id).statics == (PHONE, LAPTOP)
+    assert parse(encode(stored), stored.id).devices == ()
+    kept = replace(stored, devices=(PHONE, LAPTOP))
+    assert parse(encode(kept), stored.id).devices == (PHONE, LAPTOP)
 
 
 def test_a_code_holds_the_whole_file() -> None:

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from smeg.dns.named_mesh import NamedMesh
-from smeg.documents.limits import Limit
 from smeg.documents.profile import NodeProfile
+from smeg.documents.restrictions import Restriction
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices import device_list
 from smeg.model.devices.details import DeviceDetails
@@ -35,15 +35,17 @@ def machine(number, random, earlier, is_guest):
         earlier_holders=tuple(random.sample(earlier, random.randint(0, len(earlier)))),
     )
     certified = replace(base.certified, grant=replace(grant(prefixes=("::ffff:0:0/96",)), ephemeral=is_ephemeral))
-    limit = Limit(ends=WALL + 60 if is_guest and not is_ephemeral else None)
-    return replace(base, record=record, certified=certified, limit=limit)
+    restriction = Restriction(ends=WALL + 60 if is_guest and not is_ephemeral else None)
+    return replace(base, record=record, certified=certified, restriction=restriction)
 
 
 def annexes(number, share, device, age):
     bodies = {
         ipv4.LABEL: ipv4.encode_number(number),
         shares.LABEL: shares.annex_body([share]),
-        seniority.LABEL: seniority.body({seniority.number_claim(number): age, seniority.range_claim(share.range): age}),
+        seniority.LABEL: seniority.body(
+            {seniority.number_claim(number): age, seniority.mapped_subnet_claim(share.mapped_subnet): age}
+        ),
         **device_list.encode_annexes([device]),
     }
     return {label: SimpleNamespace(body=body) for label, body in bodies.items()}
@@ -62,7 +64,7 @@ def resolved(members, published, offline):
     found |= {each.key: mesh.member_addresses((each.key,)) for each in members}
     found |= {each.address: (facts.members.at(each.address), mesh.labels_at(each.address)) for each in members}
     found |= {at: (peer, facts.device_ipv4.get(at), mesh.labels_at(at)) for at, (peer, _) in facts.devices.items()}
-    return {key: value for key, value in (found | dict(facts.sites.ranges)).items() if value}
+    return {key: value for key, value in (found | dict(facts.sites.mapped_subnets)).items() if value}
 
 
 @pytest.mark.parametrize("seed", range(4))

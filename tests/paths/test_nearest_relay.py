@@ -11,7 +11,7 @@ from actors.wireguard_device.probing.peer_latencies import BURST, PROBES_PER_PEE
 from scenarios.runner.testbed import ResolvedAction
 from scenarios.script.actions import PowerOff
 from scenarios.simulated.underlay import InternetUnderlay as Underlay
-from smeg.documents.limits import Limit
+from smeg.documents.restrictions import Restriction
 from smeg.paths.nearest_relay import nearest_relay
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
@@ -43,7 +43,7 @@ def test_a_flawed_peer_never_wins_by_nearness(flaw):
     by_hash, near = members.rings.preferred_peers(own)
     peer, choice = members[near], RelayChoice(own, near if flaw == "failed" else by_hash)
     changes = {
-        "temporary": {"limit": Limit(ends=2**32)},
+        "temporary": {"restriction": Restriction(ends=2**32)},
         "decrypting": {"record": replace(peer.record, relays=False)},
         "nat": {"record": replace(peer.record, diallable=False)},
     }

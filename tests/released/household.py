@@ -1,8 +1,8 @@
-"""Makes a small mesh with what is new in release 5: given names, an accepted domain, and changed devices.
+"""Makes a small mesh with what is new in release 5: DNS records, an accepted domain, and changed devices.
 
 The hosts may have different versions.
 
-`one` has made the mesh `home`, and shares the network of an office. Of the two outside domains with given names, `one`
+`one` has made the mesh `home`, and shares the network of an office. Of the two outside domains with DNS records, `one`
 has accepted only `example.org`. It has three devices with `two` as their spare: `phone` was renewed, `tablet` is
 disabled, and `laptop` has all options.
 """

@@ -1,4 +1,4 @@
-"""Today's program understands the given names, accepted domains, and disabled and renewed devices that a release has
+"""Today's program understands the DNS records, accepted domains, and disabled and renewed devices that a release has
 stored. Releases have these since release 5; `household.py` makes them. The tests build on each other."""
 
 from __future__ import annotations

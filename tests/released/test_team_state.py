@@ -35,7 +35,7 @@ def test_owners_expiries_and_revocations_stay(recorded, tmp_path):
         assert holds(hosts["admin"].ask("owned-machines", mesh="home")["machines"], recorded["machines"])
         for host in hosts.values():
             assert holds(host.ask("owned-machines", mesh="home")["machines"], for_all)
-            assert not host.dashboard.find("home").table[hosts["laptop"].key].limit.exit
+            assert not host.dashboard.find("home").table[hosts["laptop"].key].restriction.exit
 
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # The provider uses deprecated parts of Authlib.

@@ -264,7 +264,7 @@ def record_jobs() -> dict[str, Any]:
 
 
 def record_household() -> dict[str, Any]:
-    """The files and answers for given names, accepted domains and changed devices."""
+    """The files and answers for DNS records, accepted domains and changed devices."""
     with World() as world:
         nodes = household.make(world)
         former_key, one = household.play(nodes), nodes["one"]

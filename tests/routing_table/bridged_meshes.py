@@ -166,7 +166,7 @@ class World:
     # Observations.
 
     def walk(self, router: Router, to: str, part: int) -> list[Router]:
-        """The routers that a packet from here to a part of a mesh passes. The last one is in that mesh, is dead, or
+        """The routers that a packet from here to a part of a mesh passes. The last one is in that mesh, is offline, or
         knows no further path. If there is a loop, the last one is also an earlier one."""
         passed = [router]
         while to not in passed[-1].meshes and passed[-1].alive:

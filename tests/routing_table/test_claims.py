@@ -8,7 +8,7 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
-from smeg.documents.limits import Limit
+from smeg.documents.restrictions import Restriction
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.membership.members import Members
@@ -40,7 +40,9 @@ class Competitors(Meshes):
 
     def members(self, mesh: str) -> Members:
         members = super().members(mesh)
-        members = members.change({key: replace(members[key], limit=Limit(ends=WALL + 9)) for key in self.guests})
+        members = members.change(
+            {key: replace(members[key], restriction=Restriction(ends=WALL + 9)) for key in self.guests}
+        )
         old = (members[key] for key in self.unsupported)
         return members.change({each.key: replace(each, record=replace(each.record, protocol=6)) for each in old})
 
@@ -71,8 +73,8 @@ class Competitors(Meshes):
     def numbers(self) -> dict[NodeKey, int]:
         return dict(facts_of(self.id, self.members(self.id), self.annexes[self.id]).numbers.kept)
 
-    def range(self, daemon: Daemon) -> shares.Range:
-        return daemon.advertisements[self.id].shares[0].range
+    def mapped_subnet(self, daemon: Daemon) -> shares.MappedSubnet:
+        return daemon.advertisements[self.id].shares[0].mapped_subnet
 
     def is_contested(self) -> bool:
         bodies = (own[seniority.LABEL].body for own in self.annexes[self.id].values() if seniority.LABEL in own)
@@ -136,13 +138,13 @@ def test_an_unsupported_member_that_is_offline_does_not_change_who_keeps_a_numbe
     assert world.numbers() == {earlier.key: 7}
 
 
-def sharing(site: str, chosen: shares.Range = 0) -> RoutePolicy:
+def sharing(site: str, chosen: shares.MappedSubnet = 0) -> RoutePolicy:
     return RoutePolicy(shares=(Share(OFFICE, site, chosen),))
 
 
 def sites_with_one_range() -> tuple[str, str]:
-    def drawn(site: str) -> shares.Range:
-        return shares.allocate_ranges([Share(OFFICE, site)], {})[0].range
+    def drawn(site: str) -> shares.MappedSubnet:
+        return shares.allocate_mapped_subnets([Share(OFFICE, site)], {})[0].mapped_subnet
 
     return "oslo", next(site for site in (f"site{number}" for number in range(999)) if drawn(site) == drawn("oslo"))
 
@@ -152,12 +154,12 @@ def test_the_later_site_takes_another_range(earlier_is_lower: bool) -> None:
     world = Competitors()
     earlier, later = world.two(earlier_is_lower, *map(sharing, sites_with_one_range()))
     world.start_apart(earlier, later)
-    before = world.range(earlier)
-    assert world.range(later) == before
+    before = world.mapped_subnet(earlier)
+    assert world.mapped_subnet(later) == before
     world.settle()
     world.wait(2 * YIELD_TIMEOUT)
-    assert world.range(earlier) == before
-    assert world.range(later) not in (0, before)
+    assert world.mapped_subnet(earlier) == before
+    assert world.mapped_subnet(later) not in (0, before)
     assert (earlier.problems[world.id], later.problems[world.id]) == ([], ["range-changed"])
     assert not world.is_contested()
 
@@ -168,10 +170,14 @@ def test_a_chosen_range_waits_until_the_earlier_site_no_longer_has_it() -> None:
     world.start_apart(earlier)
     later.alive = True
     world.wait()
-    assert (world.range(earlier), world.range(later), later.problems[world.id]) == (CHOSEN, 0, ["range-taken"])
+    assert (world.mapped_subnet(earlier), world.mapped_subnet(later), later.problems[world.id]) == (
+        CHOSEN,
+        0,
+        ["range-taken"],
+    )
     earlier.table.handle(m.Reconfigured("x", 25, RoutePolicy()), world.now)
     world.wait()
-    assert (world.range(later), later.problems[world.id]) == (CHOSEN, [])
+    assert (world.mapped_subnet(later), later.problems[world.id]) == (CHOSEN, [])
 
 
 def test_a_newcomer_takes_nothing_before_it_knows_what_is_taken(world: Competitors) -> None:
@@ -191,11 +197,11 @@ def test_a_newcomer_takes_nothing_before_it_knows_what_is_taken(world: Competito
     assert published(InitialSync.OVERDUE) == (8, 1)
 
     # The range was a guess, so the newcomer gives it up however much later it hears of the other.
-    before = world.range(earlier)
+    before = world.mapped_subnet(earlier)
     world.now += 3600
     earlier.alive, newcomer.alive = False, True
     world.settle()
-    assert world.range(newcomer) != before
+    assert world.mapped_subnet(newcomer) != before
     assert not newcomer.all_problems
 
 
@@ -205,11 +211,11 @@ def test_an_earlier_guest_yields_its_number_and_range(world, guest_is_lower, is_
     guest, server = world.two(guest_is_lower, *map(sharing, sites_with_one_range()))
     world.guests.add(guest.key)
     world.start_apart(guest, server)
-    before, server.alive = world.range(server), is_server_online
+    before, server.alive = world.mapped_subnet(server), is_server_online
     world.settle()
     world.wait(YIELD_TIMEOUT)
     assert world.numbers() == {server.key: 7, guest.key: 8}
-    assert world.range(server) == before != world.range(guest)
+    assert world.mapped_subnet(server) == before != world.mapped_subnet(guest)
     assert sorted(guest.problems[world.id]) == ["ipv4-changed", "range-changed"]
     assert not world.is_contested()
 

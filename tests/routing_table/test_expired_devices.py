@@ -6,11 +6,11 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.addresses import host_prefix, overlay_address
-from smeg.documents.limits import Limit
+from smeg.documents.restrictions import Restriction
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.membership.members import Members
-from smeg.model.settings.limits import device_setting_name
+from smeg.model.settings.restrictions import device_setting_name
 from smeg.util.replacing import replace
 from tests.helpers.builders import WALL
 from tests.routing_table.routed_meshes import Daemon, Meshes
@@ -20,7 +20,7 @@ GOSSIP_OF_1_8 = 11
 
 
 class World(Meshes):
-    """`peer` serves a phone until the time `ends`, and `spare` is its backup peer."""
+    """`peer` serves a phone until the time `ends`, and `spare` is its spare peer."""
 
     def __init__(self, unsupported: str, ends: int) -> None:
         super().__init__("a")
@@ -28,7 +28,7 @@ class World(Meshes):
         self.unsupported = self.daemons[unsupported].key
         self.phone = Device("phone", PHONE_KEY, NEVER, DeviceDetails(PHONE_KEY, spare=spare.key))
         self.address = overlay_address(self["a"].id, PHONE_KEY)
-        self.limit = Limit(ends=ends)
+        self.restriction = Restriction(ends=ends)
         self.wait()
 
     def members(self, mesh: str) -> Members:
@@ -39,7 +39,7 @@ class World(Meshes):
     def _deliver(self, daemon: Daemon, message: object) -> None:
         if isinstance(message, m.FactsChanged):
             vars(message.facts)["devices"] = {self.address: (self.peer.key, self.phone)}
-            vars(message.facts.settings)["device_limits"] = {device_setting_name(self.phone): self.limit}
+            vars(message.facts.settings)["device_restrictions"] = {device_setting_name(self.phone): self.restriction}
         super()._deliver(daemon, message)
 
     def is_routed(self) -> bool:

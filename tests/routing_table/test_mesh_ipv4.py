@@ -47,7 +47,7 @@ def test_all_members_have_ipv4_while_one_shares_a_network() -> None:
     (share,) = gate.routes[world["a"].id].shares
     assert set(through(world, one)) == {
         str(OFFICE),
-        str(ipv4.derived_network(world["a"].id)).replace(".0.0/16", f".{share.range}.0/24"),
+        str(ipv4.derived_network(world["a"].id)).replace(".0.0/16", f".{share.mapped_subnet}.0/24"),
     }
     assert through(world, gate) == {}
     reach = {ipv4.unmapped(route.prefix) for route in gate.routes[world["a"].id].all_ipv4()}

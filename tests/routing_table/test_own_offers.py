@@ -82,7 +82,7 @@ def test_a_new_offer_waits_for_the_host_which_gets_the_ranges_first() -> None:
     assert notes(world, user, USER) == []
     planned = gate.routes[world["a"].id]
     assert planned.address is not None
-    assert planned.shares[0].range
+    assert planned.shares[0].mapped_subnet
     check(world, gate)
     assert reached(world, user) == dict.fromkeys(GATE.offers, "gate")
     assert gate.advertisements[world["a"].id].shares == planned.shares
@@ -164,10 +164,10 @@ def test_a_withheld_share_yields_to_a_site_that_takes_its_range() -> None:
     for label in ("x", "y", "z"):
         other = world.add(label, "a", given=MAY)
         mute(world, other)
-        taken = Share(IPv4Network("192.168.7.0/24"), label, gate.routes[mesh].shares[0].range)
+        taken = Share(IPv4Network("192.168.7.0/24"), label, gate.routes[mesh].shares[0].mapped_subnet)
         world.publish(mesh, other.key, {shares.LABEL: shares.annex_body([taken])})
         world.settle()
-        assert gate.routes[mesh].shares[0].range not in (0, taken.range, held.range)
+        assert gate.routes[mesh].shares[0].mapped_subnet not in (0, taken.mapped_subnet, held.mapped_subnet)
 
 
 def test_the_users_are_told_why() -> None:

@@ -27,11 +27,11 @@ def test_neither_an_old_file_nor_a_share_gets_the_address_of_a_device() -> None:
     store = NodeStore(MESH.id)
     store.take(document for node in (OWN, PEER, SHARER) for document in node.documents())
     view = View(MESH.id, OWN.key, store.members, frozenset(), (Route(PREFIX, PEER.key, True),), 51820, 1420, 25)
-    view = replace(view, static_clients=(OLD,), ipv4=(Route(ADDRESS, SHARER.key),), device_ipv4={PREFIX: ADDRESS})
+    view = replace(view, served_devices=(OLD,), ipv4=(Route(ADDRESS, SHARER.key),), device_ipv4={PREFIX: ADDRESS})
 
     def tunnels(view: View) -> list[bytes]:
         return [key for key, peer in desired_state(view, no_endpoints).peers.items() if ADDRESS in peer.allowed_ips]
 
     assert tunnels(view) == [PEER.wireguard_key]
-    assert tunnels(replace(view, static_clients=(OLD, PHONE))) == [PHONE.wireguard]
+    assert tunnels(replace(view, served_devices=(OLD, PHONE))) == [PHONE.wireguard]
     assert tunnels(replace(view, pruned=frozenset([PEER.key]))) == []

@@ -95,7 +95,7 @@ WITH_IPV4 = replace(
         Route(ipv4.ALL_IPV4, EXIT),
     ),
     routes=(Route(address_of(FAR_PHONE), PEER, True),),
-    static_clients=(Device("phone", OWN_PHONE, NEVER, DeviceDetails(OWN_PHONE)),),
+    served_devices=(Device("phone", OWN_PHONE, NEVER, DeviceDetails(OWN_PHONE)),),
     device_ipv4={
         address_of(OWN_PHONE): ipv4.parse_mapped("10.7.192.1/32"),
         address_of(FAR_PHONE): ipv4.parse_mapped("10.7.192.2/32"),

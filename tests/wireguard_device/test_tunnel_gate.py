@@ -36,7 +36,7 @@ def view_of(own: Node, relay_decrypts: bool = False) -> View:
     routes = Route(HER_SUBNET, GUEST.key), Route(host_prefix(PHONE_ADDRESS), PEER.key)
     view = View(MESH.id, own.key, members, frozenset(), routes, 51820, 1420, 25)
     view = replace(view, ipv4_addresses={GUEST.key: HER_IPV4}, device_ipv4={host_prefix(PHONE_ADDRESS): PHONE_IPV4})
-    return replace(view, static_clients=(PHONE,)) if own is PEER else view
+    return replace(view, served_devices=(PHONE,)) if own is PEER else view
 
 
 def accepted(gate: TunnelGate, view: View, sources: list[IPv6Address]) -> list[IPv6Address]:

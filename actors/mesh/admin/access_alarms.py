@@ -49,7 +49,7 @@ class AccessAlarms(Behaviour):
         members = inventory.members
         for node in inventory.admin_roles:
             member = members.with_hidden.get(node) or members.past_end.get(node)
-            if member is not None and member.limit.ends is not None:
+            if member is not None and member.restriction.ends is not None:
                 message = f"{member.record.name} has an expiry in {self._mesh}, but is an admin and could remove it"
                 yield ADMIN_WITH_EXPIRY.problem(message, mesh=self._mesh, node=_short_id(inventory.nodes[node]))
 

@@ -77,7 +77,7 @@ def add_admin(context: MeshContext, arguments: commands.MemberArguments) -> Chan
     response: commands.AddedAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
     if target.key in context.directory.admin_nodes():
         return Change(response={**response, "already": True, "changed": False})
-    if target.limit.ends is not None:
+    if target.restriction.ends is not None:
         message = f"the access of {target.record.name} has an expiry, which it could remove as an admin"
         hint = f"first run `smeg-cli grant {context.directory.mesh_name} {arguments['node']} --lasts never`"
         raise LocalError("bad-argument", message, hint)

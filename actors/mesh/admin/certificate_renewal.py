@@ -186,7 +186,7 @@ class CertificateRenewer(Behaviour):
 
     def newest_grant(self, member: Member) -> Grant:
         """The permissions that a member will have after adopting its pending certificate, if there is one."""
-        return member.limit.narrow(self.newest_certificate(member).grant)
+        return member.restriction.narrow(self.newest_certificate(member).grant)
 
     def newest_certificate(self, member: Member) -> NodeCertificate:
         return self._pending.get(member.key) or self._parse(member.certified.raw_certificate)

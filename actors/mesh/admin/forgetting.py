@@ -1,4 +1,4 @@
-"""Handles `forget`, by which an admin removes dead members without locking them out or revoking their tokens.
+"""Handles `forget`, by which an admin removes offline members without locking them out or revoking their tokens.
 
 The admin signs a document that lists the newest signed record of each of these members. A node is excluded until it
 publishes a newer record. So a machine that was only switched off or partitioned learns of it, signs a new record,
@@ -36,13 +36,13 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
     _check_connected(directory)
 
     if name is not None:
-        dead = _find_dead(directory, name)
+        pruned = _find_pruned(directory, name)
     else:
         cutoff = wall - (seconds or 0)
-        dead = _dead_before(directory, cutoff)
+        pruned = _pruned_before(directory, cutoff)
     admins = directory.admin_nodes()
-    targets = [member for member in dead if member.key not in admins]
-    if name is not None and dead and not targets:
+    targets = [member for member in pruned if member.key not in admins]
+    if name is not None and pruned and not targets:
         hint = f"first run `smeg-cli admin remove {directory.mesh_name} {name}`"
         raise LocalError("forget-admin", f"{name} is an admin of {directory.mesh_name}", hint)
 
@@ -53,7 +53,7 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
     lost_devices = map(problem_row, device_losses(context.inventory, targets))
     response: Forgotten = {
         "forgotten": _name_rows(targets),
-        "admins": _name_rows([member for member in dead if member.key in admins]),
+        "admins": _name_rows([member for member in pruned if member.key in admins]),
         "older": [],
         "warnings": [*lost_devices, *stale_reference_warnings(directory, targets, wall)],
         "changed": bool(documents),
@@ -78,24 +78,24 @@ def _check_connected(directory: MemberDirectory) -> None:
         raise LocalError("cut-off", message, "`smeg-cli doctor` looks for the cause")
 
 
-def _dead_before(directory: MemberDirectory, cutoff: int) -> list[Member]:
-    """The members that have been dead since `cutoff` (Unix seconds) or longer, including unlisted ephemeral ones."""
+def _pruned_before(directory: MemberDirectory, cutoff: int) -> list[Member]:
+    """The members that have been offline since `cutoff` (Unix seconds) or longer, including unlisted ephemeral ones."""
     members = directory.with_hidden
     return [members[key] for key, since in directory.dead_since.items() if since <= cutoff and key in members]
 
 
-def _find_dead(directory: MemberDirectory, text: str) -> list[Member]:
-    """The dead member that a name or an id means. Empty if it is forgotten already. Raises `LocalError`.
+def _find_pruned(directory: MemberDirectory, text: str) -> list[Member]:
+    """The offline member that a name or an id means. Empty if it is forgotten already. Raises `LocalError`.
 
-    A replaced machine often has the name of its successor. The name then means the dead one.
+    A replaced machine often has the name of its successor. The name then means the offline one.
     """
     matches = matching_nodes(directory, text)
     all_members = directory.all_members()
     if len(matches) == 1 and matches[0] in directory.forgotten:
         return []
-    dead = [all_members[key] for key in matches if key in all_members and directory.is_pruned(key)]
-    if len(dead) == 1 and dead[0].record.name == text:
-        return dead
+    pruned = [all_members[key] for key in matches if key in all_members and directory.is_pruned(key)]
+    if len(pruned) == 1 and pruned[0].record.name == text:
+        return pruned
 
     member = find_member(directory, text)
     check_not_self(directory, member.key)

@@ -1,9 +1,10 @@
 """Handles `grant` and `revoke`, which change the role, permissions, tags and end of a member or a device.
 
 The role and the permissions (`Grant`) are in the member's certificate, so the admin offers the member a new one in an
-annex. The member need not adopt it, so a revocation is also signed as a limit (`limiting.py`), like the end. Limits and
-tags, by which access rules select members, are mesh-wide settings. The *end* is the time at which access expires.
-All of this binds only one membership, so a token that would give it back is cancelled (`implied_cancellations.py`).
+annex. The member need not adopt it, so a revocation is also signed as a restriction (`restricting.py`), like the end.
+Restrictions and tags, by which access rules select members, are mesh-wide settings. The *end* is the time at which
+access expires. All of this binds only one membership, so a token that would give it back is cancelled
+(`implied_cancellations.py`).
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Iterator
 from ipaddress import IPv6Network
 from math import inf
 
-from actors.mesh.admin import limiting
+from actors.mesh.admin import restricting
 from actors.mesh.admin.certificate_renewal import CertificateRenewer
 from actors.mesh.admin.implied_cancellations import Withdrawal, sign_cancellations, tokens_undoing
 from actors.mesh.admin.name_handovers import name_handovers
@@ -28,14 +29,14 @@ from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import CERTIFICATE_LIFETIME, Grant, Role
 from smeg.documents.keys import NodeKey
-from smeg.documents.limits import Limit
 from smeg.documents.records import Member
+from smeg.documents.restrictions import Restriction
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.errors import LocalError, Problem
 from smeg.model.addressing.ipv4 import parse_mapped, unmapped
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.permission_rows import grant_as_json
-from smeg.model.settings import limits, tags
+from smeg.model.settings import restrictions, tags
 from smeg.problems.clock_check import utc_text
 from smeg.util.notation import first_few
 from smeg.util.replacing import replace
@@ -56,15 +57,16 @@ class GrantCommands:
         found = find_node_or_device(context, arguments["node"])
         if isinstance(found, FoundDevice):
             return grant_to_device(context, found.primary_peer, found.device, arguments)
-        find = as_known_node if _only_limits(arguments) else as_member
+        find = as_known_node if _only_restricts(arguments) else as_member
         member = find(context.directory, arguments["node"], found)
 
         after = changed_grant(self._renewer.newest_grant(member), arguments)
-        limit = _changed_limit(context, member, after, arguments)
+        restriction = _changed_restriction(context, member, after, arguments)
         documents, all_tags = _retag_member(context, member, arguments)
-        if limiting.changes_end(arguments) or limiting.changes_permissions(arguments):
-            documents += limiting.sign_limit(context, limits.Holder.of(member.certified).setting, member.limit, limit)
-        cancelled = tokens_undoing(context, member.key, _withdrawal(context, member, limit, arguments))
+        if restricting.changes_end(arguments) or restricting.changes_permissions(arguments):
+            setting = restrictions.Holder.of(member.certified).setting
+            documents += restricting.sign_restriction(context, setting, member.restriction, restriction)
+        cancelled = tokens_undoing(context, member.key, _withdrawal(context, member, restriction, arguments))
         documents += sign_cancellations(context, cancelled)
         # An offered certificate cannot be rolled back, so this comes after everything that may refuse the command.
         is_offered = self._offer_if_needed(member, after, arguments)
@@ -72,14 +74,14 @@ class GrantCommands:
         if not changed:
             context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
 
-        warnings = *_warnings(context, member, arguments), *_tenure_warnings(context, member, limit)
+        warnings = *_warnings(context, member, arguments), *_tenure_warnings(context, member, restriction)
         response: NodePermissions = {
             "name": member.record.name,
             "node": node_id(member.key),
             **grant_as_json(after),
             "tags": all_tags,
             "device": False,
-            "ends": limit.ends,
+            "ends": restriction.ends,
             "cancelled_tokens": sorted(token.id for token in cancelled),
             "warnings": list(map(problem_row, warnings)),
             "already": not changed,
@@ -88,45 +90,45 @@ class GrantCommands:
         return Change(documents=tuple(dict.fromkeys(documents)), response=response, waits_for_annexes=is_offered)
 
     def _offer_if_needed(self, member: Member, wanted: Grant, arguments: GrantRequest) -> bool:
-        """Returns whether a certificate was offered. A revocation takes effect without it, by the limit."""
+        """Returns whether a certificate was offered. A revocation takes effect without it, by the restriction."""
         newest = self._renewer.newest_certificate(member)
-        is_outdated = limiting.changes_permissions(arguments) and wanted != newest.grant
+        is_outdated = restricting.changes_permissions(arguments) and wanted != newest.grant
         if is_outdated or wanted != self._renewer.newest_grant(member):
             admin, _ = self._context.authority.admin()
             extended = max(wanted.expires, self._context.wall() + CERTIFICATE_LIFETIME)
             expires = min(extended, admin.grant.expires)
-            self._renewer.offer(member, replace(wanted, expires=expires), is_required=not _only_limits(arguments))
+            self._renewer.offer(member, replace(wanted, expires=expires), is_required=not _only_restricts(arguments))
         return self._renewer.newest_certificate(member) != newest
 
 
-def _only_limits(arguments: GrantRequest) -> bool:
+def _only_restricts(arguments: GrantRequest) -> bool:
     """Whether a request takes effect without a new certificate. Nothing that the member does may block it."""
-    adds = not arguments.get("revoke") and limiting.changes_permissions(arguments)
+    adds = not arguments.get("revoke") and restricting.changes_permissions(arguments)
     return not adds and not arguments.get("role")
 
 
-def _changed_limit(context: MeshContext, member: Member, wanted: Grant, arguments: GrantRequest) -> Limit:
+def _changed_restriction(context: MeshContext, member: Member, wanted: Grant, arguments: GrantRequest) -> Restriction:
     if arguments.get("lasts") and context.directory.admin_roles(member):
         hint = f"first run `smeg-cli admin remove {context.directory.mesh_name} {arguments['node']}`"
         raise LocalError("bad-argument", f"{member.record.name} is an admin, so it could extend its own access", hint)
-    limit = limiting.with_requested_permissions(member.limit, wanted, arguments)
-    return limiting.with_requested_end(context, limit, arguments)
+    restriction = restricting.with_requested_permissions(member.restriction, wanted, arguments)
+    return restricting.with_requested_end(context, restriction, arguments)
 
 
-def _withdrawal(context: MeshContext, member: Member, limit: Limit, arguments: GrantRequest) -> Withdrawal:
-    """What a request takes from a member, whose new limit is `limit`."""
+def _withdrawal(context: MeshContext, member: Member, restriction: Restriction, arguments: GrantRequest) -> Withdrawal:
+    """What a request takes from a member, if `restriction` is its new one."""
     withdrawal = Withdrawal()
     if arguments.get("revoke"):
         prefixes = tuple(_requested_prefixes(arguments))
         withdrawal = Withdrawal(resolved_tags(context, arguments), prefixes, exit=arguments.get("exit") is True)
-    if limit.ends is not None and limit.ends < (member.limit.ends or inf):
-        withdrawal = replace(withdrawal, after=limit.ends)
+    if restriction.ends is not None and restriction.ends < (member.restriction.ends or inf):
+        withdrawal = replace(withdrawal, after=restriction.ends)
     return withdrawal
 
 
-def _tenure_warnings(context: MeshContext, member: Member, limit: Limit) -> Iterator[Problem]:
-    """Warn of the side effects if `limit` makes a permanent member temporary, or the reverse."""
-    after = replace(member, limit=limit)
+def _tenure_warnings(context: MeshContext, member: Member, restriction: Restriction) -> Iterator[Problem]:
+    """Warn of the side effects if `restriction` makes a permanent member temporary, or the reverse."""
+    after = replace(member, restriction=restriction)
     if after.is_temporary != member.is_temporary:
         yield from name_handovers(context.directory, {member.key: after})
         names = devices_of(context.inventory, [member]) if after.is_temporary else []
@@ -138,12 +140,12 @@ def _tenure_warnings(context: MeshContext, member: Member, limit: Limit) -> Iter
 def _warnings(context: MeshContext, member: Member, arguments: GrantRequest) -> Iterator[Problem]:
     directory = context.directory
     name = member.record.name
-    is_revocation = arguments.get("revoke") and limiting.changes_permissions(arguments)
+    is_revocation = arguments.get("revoke") and restricting.changes_permissions(arguments)
     others = [each for key, each in directory.members.items() if key != member.key]
     if is_revocation:
-        yield from limiting.revocation_warnings(others)
+        yield from restricting.revocation_warnings(others)
     if arguments.get("lasts"):
-        yield from limiting.end_warnings(others)
+        yield from restricting.end_warnings(others)
     if member.key not in directory.members and directory.inventory.nodes[member.key].state.is_departed:
         message = f"{name} is no longer a member, so this applies only if that membership returns, as from a backup"
         yield Problem("unknown-node", message, "it can join again with a new token: `smeg-cli invite`")
@@ -156,17 +158,18 @@ def grant_to_device(
     context: MeshContext, peer: NodeKey, device: Device, arguments: GrantRequest
 ) -> Change[NodePermissions]:
     """Handle `grant` or `revoke` for a device that `peer` has added. Raises `LocalError`."""
-    if limiting.changes_permissions(arguments) or arguments.get("role"):
+    if restricting.changes_permissions(arguments) or arguments.get("role"):
         message = f"{device.name} is a device, so it can only have tags, an owner and an expiry"
         raise LocalError("bad-argument", message, "give only --tag, --owner or --lasts")
 
-    before = context.facts.settings.limit_of_device(device)
-    limit = limiting.with_requested_end(context, before, arguments)
-    warnings = list(_check_device_end(context, peer, device, limit)) if limiting.changes_end(arguments) else []
+    before = context.facts.settings.restriction_of_device(device)
+    restriction = restricting.with_requested_end(context, before, arguments)
+    warnings = list(_check_device_end(context, peer, device, restriction)) if restricting.changes_end(arguments) else []
     is_revocation = arguments.get("revoke") is True
     documents, all_tags = change_tags(context, peer, device, resolved_tags(context, arguments), is_revocation)
-    if limiting.changes_end(arguments):
-        documents += limiting.sign_limit(context, limits.device_setting_name(device), before, limit)
+    if restricting.changes_end(arguments):
+        setting = restrictions.device_setting_name(device)
+        documents += restricting.sign_restriction(context, setting, before, restriction)
     if not documents:
         context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
 
@@ -178,7 +181,7 @@ def grant_to_device(
         exit=False,
         device=True,
         tags=all_tags,
-        ends=limit.ends,
+        ends=restriction.ends,
         cancelled_tokens=[],
         warnings=list(map(problem_row, warnings)),
         already=not documents,
@@ -187,18 +190,20 @@ def grant_to_device(
     return Change(documents=tuple(dict.fromkeys(documents)), response=response)
 
 
-def _check_device_end(context: MeshContext, peer: NodeKey, device: Device, limit: Limit) -> Iterator[Problem]:
+def _check_device_end(
+    context: MeshContext, peer: NodeKey, device: Device, restriction: Restriction
+) -> Iterator[Problem]:
     """Yields warnings. Raises `LocalError` if the device cannot have this end."""
     hint = f"on its peer, give it a new file with `smeg-cli device renew {device.name} --expires never`"
     if device.details is None:
         raise LocalError("bad-argument", f"{device.name} is from `export --static`, so it cannot have an expiry", hint)
-    if device.expires < (limit.ends or NEVER):
+    if device.expires < (restriction.ends or NEVER):
         message = f"the file of {device.name} expires on {utc_text(device.expires)}, and cannot be extended"
         raise LocalError("bad-argument", message, hint)
-    if limit.ends is not None:
+    if restriction.ends is not None:
         members = context.directory.members
-        backup_peer = NodeKey(device.details.spare)
-        yield from limiting.end_warnings(members[key] for key in (peer, backup_peer) if key in members)
+        spare_peer = NodeKey(device.details.spare)
+        yield from restricting.end_warnings(members[key] for key in (peer, spare_peer) if key in members)
 
 
 def _retag_member(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:

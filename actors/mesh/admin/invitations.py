@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 
-from actors.mesh.admin.limiting import end_warnings
+from actors.mesh.admin.restricting import end_warnings
 from actors.mesh.admin.retiring_tokens import exempt_new_token
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
@@ -28,16 +28,16 @@ from smeg.crdt.known_tokens import KnownToken, token_id
 from smeg.documents.admin_documents import seal_invite_revocation
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey, x25519_public
-from smeg.documents.limits import Limit, write_limit
 from smeg.documents.records import MAX_LIST_ENTRIES, Member
 from smeg.documents.removes import Revocation
+from smeg.documents.restrictions import Restriction, write_restriction
 from smeg.documents.token_summary import TokenSummary
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.errors import LocalError
 from smeg.model.permission_rows import grant_as_json
 from smeg.model.settings import tags
-from smeg.model.settings.limits import Holder
 from smeg.model.settings.owners import owner_of
+from smeg.model.settings.restrictions import Holder
 from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
@@ -75,7 +75,7 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
     response = NewToken(token=token.reveal().decode(), id=token_id(invitation.document.hash), warnings=[], changed=True)
     if ends is not None:
         setting = Holder(invitation.document.hash).setting
-        value = write_limit(Limit(ends=ends, since=now))
+        value = write_restriction(Restriction(ends=ends, since=now))
         documents += context.setting_signer.sign_for_token(setting, value, summary)
         response["ends"] = ends
         response["warnings"] = list(map(problem_row, end_warnings(context.directory.members.values())))

@@ -1,6 +1,6 @@
 """Handles the commands by which an admin signs the mesh's access rules (ACL), which are a mesh-wide setting.
 
-Rules can be applied *on trial* (commit-confirmed): unless an admin confirms them in time, every member rolls back to
+Rules can be applied *on trial*: unless an admin confirms them in time, every member rolls back to
 the previous rules, and `setting_copies.py` re-signs those under a higher version number (`sign_copy`). Every node also
 gossips which version it enforces in an annex. `SignedRules.until` is the end of the trial in Unix seconds, or 0.
 """

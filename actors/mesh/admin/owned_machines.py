@@ -67,7 +67,7 @@ def _rows(context: MeshContext, wanted: str | None, with_departed: bool) -> Iter
         for owner in inventory.owners_in(tags):
             if wanted not in (None, owner.id):
                 continue
-            limit = inventory.limit_of(entry)
+            restriction = inventory.restriction_of(entry)
             row = OwnedMachine(
                 id=entry.id,
                 name=entry.name,
@@ -75,19 +75,21 @@ def _rows(context: MeshContext, wanted: str | None, with_departed: bool) -> Iter
                 owner=owner.name,
                 owner_id=owner.id,
                 tags=sorted(tags),
-                ends=limit.ends,
+                ends=restriction.ends,
                 state=entry.state.value,
             )
-            admin = admins.get(_limit_signer(inventory, entry)) if limit.ends is not None else None
+            admin = admins.get(_restriction_signer(inventory, entry)) if restriction.ends is not None else None
             if admin:
                 is_own = admin.key == directory.own
                 is_online = is_own or directory.is_up(admin.key)
-                row["granted"] = ExpiryGrant(name=admin.record.name, self=is_own, online=is_online, at=limit.since)
+                row["granted"] = ExpiryGrant(
+                    name=admin.record.name, self=is_own, online=is_online, at=restriction.since
+                )
             yield row
 
 
-def _limit_signer(inventory: Inventory, entry: Entry) -> bytes:
-    """The hash of that admin's certificate. A member without a limit of its own has that of its invitation."""
-    if winner := inventory.facts.settings.merged_state(entry.limit_setting).winner:
+def _restriction_signer(inventory: Inventory, entry: Entry) -> bytes:
+    """The hash of that admin's certificate. A member without a restriction of its own has that of its invitation."""
+    if winner := inventory.facts.settings.merged_state(entry.restriction_setting).winner:
         return winner.change.id[0]
     return entry.member.certified.admin if isinstance(entry, NodeEntry) else b""

@@ -14,7 +14,7 @@ from smeg.documents.certificates import InviteCertificate
 from smeg.documents.records import MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES, CertifiedNode, Member
 from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, InviteRevocation, NodeEviction, SettingPart
 from smeg.model.settings import tags
-from smeg.model.settings.limits import holder_in
+from smeg.model.settings.restrictions import holder_in
 from smeg.model.settings.setting_kinds import Importance, kind_of_setting
 
 MAX_RETAINED = MAX_PARTS * MAX_LIST_ENTRIES

@@ -17,7 +17,7 @@ from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.model.membership.published_ports import published_ports
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.routes.shares import FIRST_RANGE, LAST_RANGE, MAX_SHARES, Share
+from smeg.model.routes.shares import FIRST_MAPPED_OCTET, LAST_MAPPED_OCTET, MAX_SHARES, Share
 from smeg.model.settings.service_addresses import CHECK_PATH, MAX_PORT_RANGES, MAX_PROVIDERS, PortRange, ServiceAddress
 from smeg.problems.clock_check import utc_text
 
@@ -53,8 +53,8 @@ def service_warnings(context: MeshContext, service: ServiceAddress) -> Iterator[
         member = members[key]
         if member.key in context.facts.members.metered:
             yield f"{member.record.name} has a metered link, so it takes minutes to detect that its host has failed"
-        if member.limit.ends is not None:
-            yield f"{member.record.name} stops serving when its access ends, on {utc_text(member.limit.ends)}"
+        if member.restriction.ends is not None:
+            yield f"{member.record.name} stops serving when its access ends, on {utc_text(member.restriction.ends)}"
 
 
 def _read_ports(texts: Iterable[str]) -> tuple[PortRange, ...]:
@@ -138,7 +138,9 @@ def _choose_address(facts: MeshFacts, name: str) -> IPv4Address:
 
     subnet = max((each.subnet for each in services.values()), default=None) or _highest_free_subnet(facts)
     # The providers of a service that was just removed may still offer its address.
-    taken |= {mapped[0] for share, mapped in facts.ranges.items() if _is_service(facts, share) and share.site != name}
+    taken |= {
+        mapped[0] for share, mapped in facts.mapped_subnets.items() if _is_service(facts, share) and share.site != name
+    }
     return _hashed_free_address(name, subnet, taken)
 
 
@@ -153,9 +155,9 @@ def _hashed_free_address(name: str, subnet: IPv4Network, taken: Container[IPv4Ad
 
 
 def _highest_free_subnet(facts: MeshFacts) -> IPv4Network:
-    in_use = [mapped for share, mapped in facts.ranges.items() if not _is_service(facts, share)]
+    in_use = [mapped for share, mapped in facts.mapped_subnets.items() if not _is_service(facts, share)]
     subnets = list(facts.network.subnets(new_prefix=24))
-    for subnet in reversed(subnets[FIRST_RANGE : LAST_RANGE + 1]):
+    for subnet in reversed(subnets[FIRST_MAPPED_OCTET : LAST_MAPPED_OCTET + 1]):
         if not any(map(subnet.overlaps, in_use)):
             return subnet
     message = f"all mapped subnets in {facts.network} are in use, and services need one"
@@ -168,4 +170,8 @@ def _all_shares(facts: MeshFacts) -> Iterator[Share]:
 
 def _is_service(facts: MeshFacts, share: Share) -> bool:
     """Whether this is a provider's offer, even for a service that has just been removed."""
-    return share.range == share.network and share.network.prefixlen == 32 and share.network.subnet_of(facts.network)
+    return (
+        share.mapped_subnet == share.network
+        and share.network.prefixlen == 32
+        and share.network.subnet_of(facts.network)
+    )

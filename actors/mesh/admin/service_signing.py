@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from ipaddress import IPv4Network
 
-from actors.mesh.admin import limiting
+from actors.mesh.admin import restricting
 from actors.mesh.admin.certificate_renewal import CertificateRenewer
 from actors.mesh.admin.granting import changed_grant
 from actors.mesh.changes import Change
@@ -24,7 +24,7 @@ from smeg.documents.signed_settings import MAX_VALUE_BYTES
 from smeg.documents.version_vectors import ChangeId, has_seen
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import mapped
-from smeg.model.settings import limits, name_merging, service_addresses
+from smeg.model.settings import name_merging, restrictions, service_addresses
 from smeg.model.settings.service_addresses import Entries, ServiceAddress
 from smeg.model.settings.setting_versions import vector_of
 from smeg.util.replacing import replace
@@ -96,7 +96,7 @@ class ServiceSigner:
         return replace(permissions, documents=(*documents, *permissions.documents))
 
     def _change_permissions(self, to_grant: set[_Permission], to_revoke: set[_Permission]) -> _Signed:
-        """As with `grant` and `revoke`, a grant needs a new certificate, and a revocation takes effect by a limit."""
+        """As with `grant` and `revoke`, a grant needs a new certificate, and a revocation a restriction."""
         members = self._directory.all_members()
         documents: list[bytes] = []
         required: list[tuple[Member, Grant]] = []
@@ -114,7 +114,7 @@ class ServiceSigner:
 
             grant = self._changed_grant(member, added, revoked)
             request = _request([*added, *revoked], revoke=bool(revoked))
-            documents += self._sign_limit(member, grant, request)
+            documents += self._sign_restriction(member, grant, request)
             if added:
                 required.append((member, grant))
             elif key in members:
@@ -124,9 +124,10 @@ class ServiceSigner:
         self._offer(required, optional)
         return Change(documents=tuple(documents), waits_for_annexes=bool(required or optional))
 
-    def _sign_limit(self, member: Member, grant: Grant, request: GrantRequest) -> tuple[bytes, ...]:
-        limit = limiting.with_requested_permissions(member.limit, grant, request)
-        return limiting.sign_limit(self._context, limits.Holder.of(member.certified).setting, member.limit, limit)
+    def _sign_restriction(self, member: Member, grant: Grant, request: GrantRequest) -> tuple[bytes, ...]:
+        restriction = restricting.with_requested_permissions(member.restriction, grant, request)
+        setting = restrictions.Holder.of(member.certified).setting
+        return restricting.sign_restriction(self._context, setting, member.restriction, restriction)
 
     def _offer(self, required: list[tuple[Member, Grant]], optional: list[tuple[Member, Grant]]) -> None:
         if not self._renewer.try_offer_all(required):

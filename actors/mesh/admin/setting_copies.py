@@ -1,6 +1,6 @@
 """Re-signs the winning version of a mesh-wide setting when it does not have the highest version number.
 
-An admin signs a *copy* of the winner under a higher number: after an unconfirmed trial (commit-confirmed change), after
+An admin signs a *copy* of the winner under a higher number: after an unconfirmed trial, after
 concurrent changes, and after a rollback. The copy ends the trials that have lost. It also records which concurrent
 changes were dated in the future (`future_verdicts`), so that members with different clocks pick the same winner.
 A change that has lost is reported in `status`.

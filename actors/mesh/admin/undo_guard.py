@@ -1,9 +1,9 @@
 """Keeps `admin remove --undo` from widening access in silence.
 
 Replicas keep only an admin's last two versions of a setting. After two undone changes, the value from before them is
-therefore *lost*, and an older one would apply. A machine whose tags or limit are lost is kept out by an expiry. So
-is a device that the admin has given its key or enabled, because that is in its peer's list, which no removal changes.
-All other access that the undo brings back gets a warning.
+therefore *lost*, and an older one would apply. A machine whose tags or restriction are lost is kept out by an expiry.
+So is a device that the admin has given its key or enabled, because that is in its peer's list, which no removal
+changes. All other access that the undo brings back gets a warning.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ from smeg.crdt.known_tokens import KnownToken
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.limits import NO_ACCESS, Limit, write_limit
 from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange
+from smeg.documents.restrictions import NO_ACCESS, Restriction, write_restriction
 from smeg.documents.version_vectors import has_seen
 from smeg.errors import Problem
 from smeg.model.devices.details import AdminAction
-from smeg.model.settings import limits, tags
+from smeg.model.settings import restrictions, tags
 from smeg.model.settings.owners import ordinary_tags, owner_of
 from smeg.model.settings.setting_versions import vector_of
 from smeg.util.notation import first_few
@@ -102,7 +102,7 @@ class UndoGuard:
             if entry.state is State.REMOVED:
                 continue
 
-            has_lost_value = self._is_lost(entry.tag_setting) or self._is_lost(entry.limit_setting)
+            has_lost_value = self._is_lost(entry.tag_setting) or self._is_lost(entry.restriction_setting)
             if has_lost_value or self._undone_action(entry):
                 self._keep_out(entry)
             elif gains := self._gains(entry):
@@ -136,7 +136,9 @@ class UndoGuard:
     def _loses_owner_or_expiry(self, entry: Entry) -> bool:
         """A renewal signs both for the new key. Without them, neither `evict-owner` nor time would end its access."""
         loses_owner = owner_of(self._before.tags_of(entry)) and not owner_of(self._after.tags_of(entry))
-        loses_expiry = self._before.limit_of(entry).ends is not None and self._limit_after(entry).ends is None
+        loses_expiry = (
+            self._before.restriction_of(entry).ends is not None and self._restriction_after(entry).ends is None
+        )
         return bool(loses_owner or loses_expiry)
 
     def _is_undone(self, action: AdminAction | None) -> bool:
@@ -150,8 +152,8 @@ class UndoGuard:
         if tags.GUEST in old_tags - new_tags:
             gains.append("the access of a non-guest")
 
-        old = self._before.limit_of(entry)
-        new = self._limit_after(entry)
+        old = self._before.restriction_of(entry)
+        new = self._restriction_after(entry)
         both = old & new
         if both.ends != new.ends:
             gains.append("permanent access" if new.ends is None else "a later expiry")
@@ -160,13 +162,13 @@ class UndoGuard:
             gains.append("revoked permissions")
         return gains
 
-    def _limit_after(self, entry: Entry) -> Limit:
-        state = self._new.merged_state(entry.limit_setting)
+    def _restriction_after(self, entry: Entry) -> Restriction:
+        state = self._new.merged_state(entry.restriction_setting)
         if isinstance(entry, NodeEntry) and not state.settings:
             invitation = self._before.authority.issuers.get(entry.member.certified.joined_with or b"")
             if isinstance(invitation, InviteCertificate) and invitation.ends is not None:
-                return Limit(ends=invitation.ends, since=invitation.serial)
-        return limits.merged_limit(state)
+                return Restriction(ends=invitation.ends, since=invitation.serial)
+        return restrictions.merged_restriction(state)
 
     def _keep_out(self, entry: Entry) -> None:
         """It keeps only what it has both with and without the undone changes, so an extension widens nothing.
@@ -178,12 +180,12 @@ class UndoGuard:
             kept |= {tags.GUEST}
         self._sign(entry.tag_setting, self._tag_value(entry, kept))
 
-        limit = self._limit_after(entry) & self._before.limit_of(entry)
-        if self._is_lost(entry.limit_setting):
-            limit &= replace(NO_ACCESS, ends=None)
+        restriction = self._restriction_after(entry) & self._before.restriction_of(entry)
+        if self._is_lost(entry.restriction_setting):
+            restriction &= replace(NO_ACCESS, ends=None)
         if self._may_expire(entry):
             now = self._context.setting_signer.mesh_time()
-            limit &= Limit(ends=now, since=now)
+            restriction &= Restriction(ends=now, since=now)
             row = KeptOut(id=entry.id, name=entry.name)
             if action := self._undone_action(entry):
                 row["device_was"] = action
@@ -193,7 +195,7 @@ class UndoGuard:
                 f"the earlier owner, tags or permissions of {entry.label} are lost, and it cannot be given an expiry"
             )
             self.warnings.append(Problem("value-lost", message, f"check them with `smeg-cli show {entry.id}`"))
-        self._sign(entry.limit_setting, write_limit(limit))
+        self._sign(entry.restriction_setting, write_restriction(restriction))
 
     def _may_expire(self, entry: Entry) -> bool:
         """Whether it can be given an expiry. This node, remaining admins and devices from `export --static` cannot."""

@@ -105,8 +105,8 @@ class OwnRole(Behaviour):
 
     def _reason_to_stay_peer(self) -> str | None:
         """Why this node must be a peer even if it is unreachable, if it must."""
-        own_devices = self._context.committer.stored.statics  # On disk, the devices of a peer are called `statics`.
-        if own_devices or self._context.backup_devices:
+        own_devices = self._context.committer.stored.devices
+        if own_devices or self._context.spare_for:
             return "devices connect to it"
         return "it forwards packets for others" if self._settings.forwards_for_others else None
 

@@ -41,13 +41,13 @@ FALLBACK_AFTER = 60.0
 
 
 class FallbackPeer:
-    """Lets a client act as a peer while all peers are dead."""
+    """Lets a client act as a peer while all peers are offline."""
 
     def __init__(self, testers: TesterSelector) -> None:
         self._testers = testers
         self._alone_since: float | None = None
         self._dead_peers: frozenset[NodeKey] | None = None
-        """The peers that were dead when the fallback began. None while it is not active."""
+        """The peers that were offline when the fallback began. None while it is not active."""
 
     @property
     def active(self) -> bool:

@@ -1,8 +1,8 @@
 """Handles the commands that add, renew, disable and remove this peer's devices (`Device`).
 
-The list of devices is saved first, as `statics`. Then it is gossiped in an annex, and the devices are added to the
-WireGuard interface. A device without `details` comes from the command `export --static`. A device may have a backup
-peer (`spare`), and a `proof` that its key holder has chosen this peer. It `is_listed` if it fits into the first annex
+The list of devices is saved first. Then it is gossiped in an annex, and the devices are added to the
+WireGuard interface. A device without `details` comes from the command `export --static`. A device may have a spare
+peer, and a `proof` that its key holder has chosen this peer. It `is_listed` if it fits into the first annex
 of devices. A request is `remote` if an admin has sent it from another node.
 """
 
@@ -14,7 +14,6 @@ from unicodedata import normalize
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import method_handles
 from actors.mesh.context import MeshContext
-from actors.mesh.devices.backup_peers import describe_backup_peer, with_backup_peer
 from actors.mesh.devices.better_peer import better_peer
 from actors.mesh.devices.device_files import check_takes_no_name, prepare_config, with_config_file
 from actors.mesh.devices.device_identity import (
@@ -26,6 +25,7 @@ from actors.mesh.devices.device_identity import (
 )
 from actors.mesh.devices.device_renewal import carry_over, inherit_details
 from actors.mesh.devices.served_devices import ServedDevices
+from actors.mesh.devices.spare_peers import describe_spare_peer, with_spare_peer
 from actors.mesh.lookup import resolved_tags, tags_for_new_machine
 from smeg.commands import devices as commands
 from smeg.commands.devices import AddDeviceRequest, AddedDevice, AddStaticRequest, DeletedDevice, SwitchedDevice
@@ -36,7 +36,7 @@ from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import exported_device_address
 from smeg.model.devices import device_list
 from smeg.model.devices.details import AdminAction, DeviceDetails
-from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, NEVER, Device, backup_peer_of, still_valid
+from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, NEVER, Device, spare_peer_of, still_valid
 from smeg.model.devices.numbers import address_in_file
 from smeg.problems.clock_check import check_clock, utc_text
 from smeg.util.core import Message
@@ -64,7 +64,7 @@ def _devices_to_publish(context: MeshContext) -> tuple[Device, ...]:
     annexes = context.directory.facts.annexes.get(context.directory.own, {})
     if _may_lack_devices(context) and device_list.LABEL in annexes:
         return device_list.published_devices(annexes)
-    return context.committer.stored.statics
+    return context.committer.stored.devices
 
 
 def with_device(devices: tuple[Device, ...], name: str, wireguard: str, wall: int, expires: int) -> tuple[Device, ...]:
@@ -108,7 +108,7 @@ class DeviceCommands:
 
     def announce(self) -> list[Message]:
         """Publish the saved devices, and request tunnels for them."""
-        devices = self._committer.stored.statics
+        devices = self._committer.stored.devices
         wanted = device_list.encode_annexes(_devices_to_publish(self._context))
         for label in sorted(self._labels | wanted.keys()):
             self._context.publisher.annexes.set(label, wanted.get(label, b""))
@@ -159,7 +159,7 @@ class DeviceCommands:
             raise LocalError("device-changed", message, "to revoke that file too, run this again")
 
         expires = self._expiry(arguments, default=NEVER if arguments.get("never_expires") else old.expires)
-        remaining = without_device(self._committer.stored.statics, old.name)
+        remaining = without_device(self._committer.stored.devices, old.name)
         others, new = self._append(remaining, old.name, arguments["wireguard"], expires)
         if new.wireguard == old.wireguard:
             raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
@@ -182,7 +182,7 @@ class DeviceCommands:
         details = DeviceDetails(device.wireguard, exit=uses_exit, typed_name=typed_name, remote=is_remote)
         details = replace(details, key_made=admin_action(self._context, arguments))
         details = with_verified_key(self._context, details, arguments.get("proof"))
-        details = with_backup_peer(self._context, details, arguments.get("spare"), renewed)
+        details = with_spare_peer(self._context, details, arguments.get("spare"), renewed)
         return with_config_file(self._context, details, arguments)
 
     def _new_device(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[list[Device], Device]:
@@ -190,7 +190,7 @@ class DeviceCommands:
         name = label_or_text(arguments["name"])
         directory = self._context.directory
         directory.facts.settings.dns_records.check_is_free(name, directory.mesh_name)
-        others, new = self._append(self._committer.stored.statics, name, arguments["wireguard"], expires)
+        others, new = self._append(self._committer.stored.devices, name, arguments["wireguard"], expires)
         check_takes_no_name(self._context, new)
         return others, new
 
@@ -224,9 +224,9 @@ class DeviceCommands:
         }
 
         members = self._context.directory.members
-        backup = backup_peer_of(new, members)
-        if backup is not None:
-            response["spare"] = describe_backup_peer(members[backup])
+        spare = spare_peer_of(new, members)
+        if spare is not None:
+            response["spare"] = describe_spare_peer(members[spare])
 
         # After an error, the saved key would stay without its file.
         return replace(self._save_devices((*others, new), response), documents=documents, annexes_may_fail=True)
@@ -234,7 +234,7 @@ class DeviceCommands:
     @method_handles(commands.DELETE_DEVICE)
     def delete(self, arguments: commands.DeleteDeviceRequest) -> Change[DeletedDevice]:
         """Unlike `_own_device`, this also finds expired and evicted devices."""
-        before = self._committer.stored.statics
+        before = self._committer.stored.devices
         name = label_or_text(arguments["name"])
         if not before:  # A former peer may still remove its devices.
             self._check_is_peer()
@@ -252,9 +252,9 @@ class DeviceCommands:
     def enable(self, arguments: commands.EnableDeviceRequest) -> Change[SwitchedDevice]:
         context = self._context
         device = self._own_device(arguments["name"])
-        limit = context.facts.settings.limit_of_device(device)
-        if limit.has_ended(context.wall()):
-            message = f"the access of {device.name} expired on {utc_text(limit.ends or 0)}"
+        restriction = context.facts.settings.restriction_of_device(device)
+        if restriction.has_ended(context.wall()):
+            message = f"the access of {device.name} expired on {utc_text(restriction.ends or 0)}"
             hint = f"ask an admin to run `smeg-cli grant {context.directory.mesh_name} {device.name} --lasts DURATION`"
             raise LocalError("device-expired", message, hint)
         return self._set_disabled(device, disabled=False, action=admin_action(context, arguments))
@@ -271,17 +271,17 @@ class DeviceCommands:
             details = replace(details, last_enabled=action)
         after = replace(device, details=details)
 
-        backup = self._context.directory.members.get(NodeKey(device.details.spare))
-        backup_name = backup.record.name if backup else None
-        response = SwitchedDevice(name=device.name, spare=backup_name, changed=after != device)
-        devices = tuple(after if each is device else each for each in self._committer.stored.statics)
+        spare = self._context.directory.members.get(NodeKey(device.details.spare))
+        spare_name = spare.record.name if spare else None
+        response = SwitchedDevice(name=device.name, spare=spare_name, changed=after != device)
+        devices = tuple(after if each is device else each for each in self._committer.stored.devices)
         return self._save_devices(devices, response)
 
     def _own_device(self, text: str) -> Device:
         """The valid device of this node that is called NAME or NAME.PEER. Raises `LocalError`."""
         context = self._context
         name = ".".join(map(label_or_text, text.split(".")))
-        for device in still_valid(self._committer.stored.statics, context.wall()):
+        for device in still_valid(self._committer.stored.devices, context.wall()):
             is_match = name in (device.name, f"{device.name}.{context.publisher.record.name}")
             if is_match and device.wireguard not in context.facts.evicted_devices:
                 return device
@@ -317,8 +317,8 @@ class DeviceCommands:
     def _save_devices(self, devices: tuple[Device, ...], response: _R) -> Change[_R]:
         """The response waits for the annexes, because all lists of devices are read from them."""
         files = self._committer.stored
-        if devices != files.statics:
+        if devices != files.devices:
             if _may_lack_devices(self._context):
                 response["warning"] = _AFTER_RESTORE
-            files = replace(files, statics=devices, copied_devices=b"")
+            files = replace(files, devices=devices, copied_devices=b"")
         return Change(files=files, response=response, waits_for_annexes=True, on_saved=lambda now: self.announce())

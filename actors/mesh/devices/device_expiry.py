@@ -1,6 +1,6 @@
 """Saves a device's expiry or eviction to disk, so that no clock change can revive the device.
 
-The peer that added the device deletes it from its saved list (`statics`). A backup peer (`details.spare`) cannot change
+The peer that added the device deletes it from its saved list. A spare peer (`details.spare`) cannot change
 that list, which it reads from an annex. So it saves which listed devices it has seen expire.
 """
 
@@ -24,7 +24,7 @@ MAX_REMEMBERED = 1024
 
 
 def remembered_as_expired(context: MeshContext, devices: Iterable[Device]) -> set[bytes]:
-    """The keys of those `devices` that this node, as their backup peer, has seen expire."""
+    """The keys of those `devices` that this node, as their spare peer, has seen expire."""
     remembered = set(context.committer.stored.expired_devices)
     return {device.wireguard for device in devices if (device.expires, device.wireguard) in remembered}
 
@@ -53,7 +53,7 @@ class DeviceExpiry(Behaviour):
         # Take the earlier of this host's time and the members' median: a fast clock must not expire a device for good.
         wall = min(context.wall(), context.setting_signer.mesh_time())
         evicted = context.facts.evicted_devices
-        kept = tuple(each for each in stored.statics if each.expires > wall and each.wireguard not in evicted)
+        kept = tuple(each for each in stored.devices if each.expires > wall and each.wireguard not in evicted)
         backed_up = self._devices_backed_up_here()
 
         waits = [each.expires - wall for each in (*kept, *backed_up) if wall < each.expires < NEVER]
@@ -61,11 +61,11 @@ class DeviceExpiry(Behaviour):
 
         expired = {(each.expires, each.wireguard) for each in backed_up if each.expires <= wall}
         remembered = tuple(sorted(expired.union(stored.expired_devices))[-MAX_REMEMBERED:])
-        if (kept, remembered) == (stored.statics, stored.expired_devices):
+        if (kept, remembered) == (stored.devices, stored.expired_devices):
             return []
 
-        context.expired_devices |= {each.name: each.expires for each in stored.statics if each.expires <= wall}
-        context.committer.commit(Change(files=replace(stored, statics=kept, expired_devices=remembered), retry=True))
+        context.expired_devices |= {each.name: each.expires for each in stored.devices if each.expires <= wall}
+        context.committer.commit(Change(files=replace(stored, devices=kept, expired_devices=remembered), retry=True))
         return self._announce()  # Remove the tunnels at once, even if the disk is full.
 
     def _devices_backed_up_here(self) -> list[Device]:

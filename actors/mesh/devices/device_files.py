@@ -1,7 +1,7 @@
 """Gives the CLI the data for a device's WireGuard config files, and records what the CLI has put into them.
 
-A device has one file for its own peer, and a second one if it has a backup peer, which requests and responses call
-`spare`. The response also suggests a `better_peer` if devices can reach another peer more easily than this one.
+A device has one file for its own peer, and a second one if it has a spare peer. The response also suggests a
+`better_peer` if devices can reach another peer more easily than this one.
 """
 
 from __future__ import annotations
@@ -9,8 +9,8 @@ from __future__ import annotations
 import msgspec
 
 from actors.mesh.context import MeshContext
-from actors.mesh.devices.backup_peers import describe_backup_peer, find_backup_peer
 from actors.mesh.devices.better_peer import better_peer
+from actors.mesh.devices.spare_peers import describe_spare_peer, find_spare_peer
 from smeg.commands.devices import AddDeviceRequest, PreparedDevice, PrepareDeviceRequest
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
@@ -43,22 +43,22 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: D
         response["wireguard"] = wireguard_text(old.wireguard)
         response["guest"] = GUEST in tags_of_device(context.directory.own, old, context.facts.settings.merged_states)
 
-    backup_name = arguments.get("spare")  # None keeps the old backup peer, and "" removes it.
+    spare_name = arguments.get("spare")  # None keeps the old spare peer, and "" removes it.
     if old is not None and old.details is not None:
         response["exit"] = old.details.exit
         response["warnings"] += _still_blocked_warnings(context, old, has_namesakes=bool(response["namesakes"]))
-        old_backup = NodeKey(old.details.spare)  # Empty if there was none.
-        if backup_name is None and old_backup in context.directory.members:
-            backup_name = node_id(old_backup)
-        elif backup_name is None and old_backup:
+        old_spare = NodeKey(old.details.spare)  # Empty if there was none.
+        if spare_name is None and old_spare in context.directory.members:
+            spare_name = node_id(old_spare)
+        elif spare_name is None and old_spare:
             response["warnings"].append("the spare peer is no longer a member, so there is no second file; see --spare")
 
-    if backup_name:
-        backup = find_backup_peer(context, backup_name, old)
-        response["spare"] = describe_backup_peer(backup)
-        response["spare_id"] = node_id(backup.key)
-        if backup.is_temporary:
-            response["warnings"].append(f"the spare {backup.record.name} is temporary, so its tunnel will expire")
+    if spare_name:
+        spare = find_spare_peer(context, spare_name, old)
+        response["spare"] = describe_spare_peer(spare)
+        response["spare_id"] = node_id(spare.key)
+        if spare.is_temporary:
+            response["warnings"].append(f"the spare {spare.record.name} is temporary, so its tunnel will expire")
 
     own = context.directory.members.get(context.directory.own)
     if own is not None and own.is_temporary:
@@ -73,7 +73,7 @@ def _still_blocked_warnings(context: MeshContext, old: Device, has_namesakes: bo
     warnings = []
     if old.details is not None and old.details.disabled:
         warnings.append(f"{name} stays disabled until you run `smeg-cli device enable {target}`")
-    if context.facts.settings.limit_of_device(old).has_ended(context.wall()):
+    if context.facts.settings.restriction_of_device(old).has_ended(context.wall()):
         warnings.append(f"{name} stays expired until you run `smeg-cli grant {target} --lasts DURATION`")
     return warnings
 
@@ -107,7 +107,7 @@ def check_takes_no_name(context: MeshContext, new: Device) -> None:
 
 
 def with_config_file(context: MeshContext, details: DeviceDetails, arguments: AddDeviceRequest) -> DeviceDetails:
-    """Record the inputs of the config files in `details`, whose backup peer must be set already. A request without
+    """Record the inputs of the config files in `details`, whose spare peer must be set already. A request without
     `domain` describes no file, and records nothing. Raises `LocalError`."""
     if "domain" not in arguments:
         return details
@@ -119,8 +119,8 @@ def with_config_file(context: MeshContext, details: DeviceDetails, arguments: Ad
     }
     if "options" in arguments:
         fields["options"] = {option: value for option, value in arguments["options"].items() if value}
-    if backup := context.directory.members.get(NodeKey(details.spare)):
-        fields |= {"spare_endpoint": best_endpoint(backup.record.wireguard), "spare_address": str(backup.address)}
+    if spare := context.directory.members.get(NodeKey(details.spare)):
+        fields |= {"spare_endpoint": best_endpoint(spare.record.wireguard), "spare_address": str(spare.address)}
     try:
         return replace(details, file=msgspec.convert(fields, FileInputs))
     except msgspec.ValidationError as error:

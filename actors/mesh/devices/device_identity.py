@@ -36,7 +36,7 @@ def with_verified_key(context: MeshContext, details: DeviceDetails, text: str | 
 def with_address(context: MeshContext, details: DeviceDetails, is_listed: bool = True) -> DeviceDetails:
     """The details of a new device of this node, with a free IPv4 address. Raises `LocalError`."""
     directory = context.directory
-    own_saved_devices = context.committer.stored.statics
+    own_saved_devices = context.committer.stored.devices
     others = (*own_saved_devices, *listed_by_anybody(directory.facts.annexes))
     network = context.facts.network
     seed = int.from_bytes(details.wireguard)

@@ -14,12 +14,12 @@ from actors.mesh.devices.device_identity import change_tags, with_address
 from smeg.acl.signed_rules import SignedRules, pack, rules_of
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey, wireguard_text
-from smeg.documents.limits import UNLIMITED, write_limit
+from smeg.documents.restrictions import NO_RESTRICTION, write_restriction
 from smeg.errors import LocalError
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.numbers import device_addresses
-from smeg.model.settings import limits, tags
+from smeg.model.settings import restrictions, tags
 from smeg.model.settings.enforced_rules import SETTING
 from smeg.util.replacing import replace
 
@@ -64,8 +64,8 @@ def carry_over(
     peer = peer or context.directory.own
     old_tags = _tags_of(context, peer, old)
     rules = _rules_with_new_key(context, old, new)
-    limit = context.facts.settings.limit_of_device(old)
-    needs_signature = old_tags or rules is not None or limit != UNLIMITED
+    restriction = context.facts.settings.restriction_of_device(old)
+    needs_signature = old_tags or rules is not None or restriction != NO_RESTRICTION
     if needs_signature and not context.authority.is_admin():
         if old_tags:
             what = "its tags"
@@ -81,9 +81,9 @@ def carry_over(
     documents, _ = change_tags(context, peer, new, wanted_tags)
     revocations, _ = change_tags(context, peer, old, old_tags, revoke=True)
     documents += revocations
-    if limit != UNLIMITED:
-        state = context.directory.setting(limits.device_setting_name(new))
-        documents += context.setting_signer.sign_change(state, lambda _: write_limit(limit)).documents
+    if restriction != NO_RESTRICTION:
+        state = context.directory.setting(restrictions.device_setting_name(new))
+        documents += context.setting_signer.sign_change(state, lambda _: write_restriction(restriction)).documents
     if rules is not None:
         state = context.directory.setting(SETTING)
         documents += context.setting_signer.sign_change(state, lambda number: pack(rules.numbered(number))).documents

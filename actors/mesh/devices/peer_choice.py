@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import MeshContext
-from actors.mesh.devices.backup_peers import MAX_BACKUP_DEVICES
 from actors.mesh.devices.better_peer import better_peers, is_diallable_peer, is_public
+from actors.mesh.devices.spare_peers import MAX_DEVICES_PER_SPARE
 from actors.mesh.lookup import find_member, member_at
 from smeg.commands import devices as commands
 from smeg.commands.values import SHORT_ID_LENGTH
@@ -20,7 +20,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, backup_peer_of
+from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, spare_peer_of
 from smeg.model.membership.name_resolution import NameResolver, member_candidates
 
 _MAX_CANDIDATES = 8
@@ -86,7 +86,7 @@ def peer_pool(context: MeshContext, arguments: commands.PeerPoolRequest) -> Chan
             online=peer.key == directory.own or directory.is_up(peer.key),
             devices=load.devices[peer.key],
             capacity=MAX_DEVICES_PER_PEER,
-            spare_room=MAX_BACKUP_DEVICES - load.backed_up[peer.key],
+            spare_room=MAX_DEVICES_PER_SPARE - load.backed_up[peer.key],
         )
         for peer in peers
     ]
@@ -107,10 +107,10 @@ def _resolve(peers: Sequence[Member], names: Sequence[str]) -> tuple[set[NodeKey
 
 
 class _Load:
-    """Counts the devices of each peer, and those for which it is the backup peer."""
+    """Counts the devices of each peer, and those for which it is the spare peer."""
 
     def __init__(self, context: MeshContext) -> None:
         listings = context.facts.devices.values()
         members = context.directory.members
         self.devices = Counter(device.primary_peer or peer for peer, device in listings)
-        self.backed_up = Counter(backup_peer_of(device, members) for _, device in listings)
+        self.backed_up = Counter(spare_peer_of(device, members) for _, device in listings)

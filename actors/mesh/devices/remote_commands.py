@@ -1,8 +1,8 @@
 """Sends an admin's device commands to a peer (`remote_protocol.py`).
 
 A change is confirmed when it has arrived in this node's replica. Only then can this node sign the tags of a new key,
-and move the old key's tags, limit and rules to it. It still does that if the change arrives after the command has timed
-out, because a renewed device would lose them otherwise.
+and move the old key's tags, restriction and rules to it. It still does that if the change arrives after the command has
+timed out, because a renewed device would lose them otherwise.
 """
 
 from __future__ import annotations

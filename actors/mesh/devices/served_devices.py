@@ -1,8 +1,8 @@
-"""Decides which devices this node has tunnels for: its own, and those for which it is the backup peer (`spare`).
+"""Decides which devices this node has tunnels for: its own, and those for which it is the spare peer.
 
-Of a device's primary and backup peer, the one with the higher epoch (a takeover counter) is active, and the other is on
-standby. When the device connects to the standby peer, that peer takes over by raising its epoch. Epochs and handshake
-times are gossiped and saved in an annex. It changes on each connect or disconnect, or hourly.
+Of a device's primary and spare peer, the one with the higher epoch (a takeover counter) is active, and the other is on
+standby. When the device connects to the peer on standby, that peer takes over by raising its epoch. Epochs and
+handshake times are gossiped and saved in an annex. It changes on each connect or disconnect, or hourly.
 """
 
 from __future__ import annotations
@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from actors.mesh.context import Behaviour, MeshContext
-from actors.mesh.devices.backup_peers import MAX_BACKUP_DEVICES, devices_backed_by
 from actors.mesh.devices.device_expiry import remembered_as_expired
+from actors.mesh.devices.spare_peers import MAX_DEVICES_PER_SPARE, devices_with_spare
 from smeg import messages as m
 from smeg.errors import Problem
 from smeg.model.devices import handshake_reports
@@ -44,7 +44,7 @@ class ServedDevices(Behaviour):
         self._seen = m.DevicesSeen(context.mesh, {}, {})
         self._reports: Mapping[bytes, HandshakeReport] = {}
         """The contents of the annex, which may not be published yet."""
-        max_devices = MAX_DEVICES_PER_PEER + MAX_BACKUP_DEVICES
+        max_devices = MAX_DEVICES_PER_PEER + MAX_DEVICES_PER_SPARE
         self._takeovers = TokenBuckets(1 / TAKEOVER_INTERVAL_SECONDS, TAKEOVER_BURST, total=None, most=max_devices)
         self._is_outdated = False
         self._update_at: float | None = None
@@ -58,22 +58,22 @@ class ServedDevices(Behaviour):
             self._update_at = now
 
     def serve(self, own: tuple[Device, ...]) -> m.DevicesServed:
-        """Recompute the served devices, and set `context.backup_devices`. `own` are this node's saved devices."""
+        """Recompute the served devices, and set `context.spare_for`. `own` are this node's saved devices."""
         context = self._context
         self._own_devices = own
         self._is_outdated = False
 
         backed_up = self._devices_to_back_up()
-        context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
-        keys = {device.wireguard for device in (*own, *context.backup_devices)}
+        context.spare_for = tuple(backed_up[:MAX_DEVICES_PER_SPARE])
+        keys = {device.wireguard for device in (*own, *context.spare_for)}
         limited = (context.facts.settings.disabled_past_end(device, context.wall()) for device in own)
         enabled = (device for device in limited if device.details is None or not device.details.disabled)
-        self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), self._standby_devices(keys))
+        self._served = m.DevicesServed(context.mesh, (*enabled, *context.spare_for), self._standby_devices(keys))
 
         self._problems = [*self._key_conflicts(), *self._role_problems()]
         count = len(backed_up)
-        if count > MAX_BACKUP_DEVICES:
-            message = f"{count} devices have this node as their spare, and it takes only {MAX_BACKUP_DEVICES}"
+        if count > MAX_DEVICES_PER_SPARE:
+            message = f"{count} devices have this node as their spare, and it takes only {MAX_DEVICES_PER_SPARE}"
             self._problems.append(TOO_MANY_DEVICES.problem(message))
         self._update_at = _AT_ONCE if keys or self._reports else None
         return self._served
@@ -83,7 +83,7 @@ class ServedDevices(Behaviour):
         excluded = remembered_as_expired(self._context, (device for _, device in devices))
         excluded |= {device.wireguard for device in self._own_devices}
         others = ((peer, device) for peer, device in devices if device.wireguard not in excluded)
-        return devices_backed_by(self._directory.own, self._directory.members, others)
+        return devices_with_spare(self._directory.own, self._directory.members, others)
 
     def _standby_devices(self, keys: set[bytes]) -> dict[bytes, int]:
         """The devices among `keys` for which this node is on standby, each with the epoch of its active peer."""
@@ -107,7 +107,7 @@ class ServedDevices(Behaviour):
 
     def _update_reports(self, now: float) -> None:
         wall = self._context.wall()
-        devices = (*self._own_devices, *self._context.backup_devices)
+        devices = (*self._own_devices, *self._context.spare_for)
         keys = [device.wireguard for device in devices]
         self._update_at = None
         before = {key: self._last_report(key) for key in keys}

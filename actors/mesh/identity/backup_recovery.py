@@ -110,7 +110,7 @@ class BackupRecovery:
         self._publisher.annexes.set(restore_annex.LABEL, restore_annex.body(self._committer.stored.restored))
 
     def _catch_up(self) -> None:
-        """Copy the newest published profile (alias, services), devices (`statics`) and their evictions."""
+        """Copy the newest published profile (alias, services), devices and their evictions."""
         writer = self._publisher.writer
         stored = self._committer.stored
         annexes = self._replicated_annexes
@@ -126,7 +126,7 @@ class BackupRecovery:
         files = replace(
             stored,
             profile=record.profile,
-            statics=device_list.published_devices(annexes) if device_list.LABEL in annexes else stored.statics,
+            devices=device_list.published_devices(annexes) if device_list.LABEL in annexes else stored.devices,
             restored=max(stored.restored, self._last_restored_at() + 1),
             stale=False,
             copied_devices=_devices_digest(annexes),
@@ -149,7 +149,7 @@ class BackupRecovery:
         self._compared_annexes = annexes
         self._compared_digest = digest
         if digest != stored.copied_devices:
-            files = replace(stored, statics=device_list.published_devices(annexes), copied_devices=digest)
+            files = replace(stored, devices=device_list.published_devices(annexes), copied_devices=digest)
             self._committer.commit(Change(files=files, retry=True))
         return has_changed
 

@@ -105,14 +105,14 @@ class KeyRotation(Behaviour):
         return [WIREGUARD_KEY_LOST.problem(message, mesh=mesh)]
 
     def _check_can_rotate(self, stored: StoredMesh) -> None:
-        """Devices have this node's key in their config files. A "spare file" is the one for a backup peer."""
-        own_devices = stored.statics
+        """Devices have this node's key in their config files. A "spare file" is the one for a spare peer."""
+        own_devices = stored.devices
         if own_devices:
             message = f"{len(own_devices)} devices without smeg-node have a key of this node in their files"
             hint = "remove them first (`smeg-cli device remove`), and give them new configurations afterwards"
             raise LocalError("has-devices", message, hint)
 
-        devices = still_valid(self._context.backup_devices, self._wall())
+        devices = still_valid(self._context.spare_for, self._wall())
         if devices:
             names = ", ".join(device.name for device in devices[:_DEVICES_SHOWN])
             message = f"the spare files of devices have the current key of this node: {names}"

@@ -66,7 +66,7 @@ def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool) ->
 
 class MembershipAlarms(Behaviour):
     """Watches two dates: the expiry of this node's certificate, which admins renew, and the *end* of its access, which
-    an admin may have set in a signed `limit`."""
+    an admin may have set in a signed restriction."""
 
     def __init__(self, context: MeshContext) -> None:
         self._context = context
@@ -132,12 +132,12 @@ class MembershipAlarms(Behaviour):
         return []
 
     def _check_end(self, schedule: Schedule) -> Problem | None:
-        """The note or the problem about the end in this node's limit, if one is due."""
+        """The note or the problem about the end in this node's restriction, if one is due."""
         directory = self._context.directory
         own = directory.members.get(directory.own) or directory.past_end.get(directory.own)
-        if own is None or own.limit.ends is None:
+        if own is None or own.restriction.ends is None:
             return None
-        ends = own.limit.ends
+        ends = own.restriction.ends
 
         access = f"this node's access to {self._name}"
         node = node_id(own.key)[:SHORT_ID_LENGTH]
@@ -147,7 +147,7 @@ class MembershipAlarms(Behaviour):
             message = f"{access} expired on {utc_text(ends)}"
             return kinds.MEMBERSHIP_EXPIRED.problem(message, remedy or "extend", mesh=self._name, node=node)
 
-        last_quarter = (ends - own.limit.since) // 4
+        last_quarter = (ends - own.restriction.since) // 4
         warn_from = ends - min(WARNING_PERIOD, last_quarter)
         wait = warn_from - self._context.wall()
         if wait > 0 and owners.NEEDS_SIGN_IN not in tags:

@@ -198,11 +198,11 @@ def _check_alias_is_free(context: MeshContext, alias: str) -> None:
 
         kind = "alias" if alias == member.record.profile.alias else "name"
         node = node_id(member.key)[:12]
-        dead = directory.is_pruned(member.key)
-        message = f"{alias} is the {kind} of {name}, {node}{', which is offline' if dead else ''}"
+        pruned = directory.is_pruned(member.key)
+        message = f"{alias} is the {kind} of {name}, {node}{', which is offline' if pruned else ''}"
         hint = "choose another alias"
         has_same_name = own is not None and name == own.record.name
-        if dead or has_same_name:
+        if pruned or has_same_name:
             # After a reinstallation a host is a new node. Only an admin can confirm that the old one is gone.
             evict = f"smeg-cli evict {directory.mesh_name} {node}"
             hint = f"if {node} is this host before a reinstallation, run `{evict}` on the node with the admin key"

@@ -1,4 +1,4 @@
-"""Implements `smeg-cli root`, which moves a mesh's root key (its CA key) between this node and an encrypted file.
+"""Implements `smeg-cli root`, which moves a mesh's root key between this node and an encrypted file.
 
 No control command returns the key. `root export` extracts it from a backup, which only the daemon's user can read.
 """

@@ -1,6 +1,6 @@
 """Implements `smeg-cli rules`, which shows, checks and changes the access rules (ACL) of a mesh.
 
-The daemon parses the rules and computes their effect. A "trial" is a commit-confirmed change, which is rolled back
+The daemon parses the rules and computes their effect. A "trial" is a change that is rolled back
 unless it is confirmed in time. "Lost" rules were overwritten by another admin's concurrent change. In responses,
 `gone` lists the names in the rules whose members have left, and `moved` those that now belong to another machine.
 """

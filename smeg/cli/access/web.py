@@ -106,7 +106,7 @@ def _only_mesh(settings: CliSettings) -> str:
 
 
 def _show_link(response: WebLink) -> None:
-    """Print the link and its risks. A device's tunnel ends at its peer, or at its backup ("spare") peer."""
+    """Print the link and its risks. A device's tunnel ends at its peer, or at its spare peer."""
     if sys.stdout.isatty():
         print_qr_code(response["link"])
     click.echo(response["link"])

@@ -1,4 +1,4 @@
-"""Implements `smeg-cli invite`, `list-tokens` and `cancel-token`, which manage join tokens and short join codes.
+"""Implements `smeg-cli invite`, `list-tokens` and `cancel-token`, which manage join tokens and short codes.
 
 The daemon signs a token. A short code is a one-time password with which the new machine fetches a token from this one
 (a SPAKE2 exchange). `join.py` is the other machine's side.

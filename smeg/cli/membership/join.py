@@ -1,4 +1,4 @@
-"""Implements `smeg-cli join-mesh`, which joins a mesh with a token, or with a short one-time code that stands for one.
+"""Implements `smeg-cli join-mesh`, which joins a mesh with a token, or with a join code that stands for one.
 
 A token is read from a file, standard input or the terminal. As an argument it causes a warning. Only the
 daemon verifies it. An error may quote the argument, but `program.py` redacts tokens from every message that it prints.

@@ -145,7 +145,7 @@ def _member_fields(row: MemberRow) -> Fields:
 
 
 def _device_fields(row: DeviceRow) -> Fields:
-    """`first_peer` is the device's primary peer, `spare` its backup peer, and `via` the one that serves it now."""
+    """`first_peer` is the device's primary peer, and `via` the one that serves it now."""
     return {
         "owner": row.get("owner"),
         "tags": ", ".join(ordinary_tags(row["tags"])),

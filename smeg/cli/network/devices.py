@@ -1,7 +1,7 @@
 """Implements `smeg-cli device`, which manages phones and other plain WireGuard clients that run no daemon.
 
-A device's "file" is its wg-quick configuration. An optional second file connects to a backup ("spare") peer.
-A shared subnet may also be "mapped" to another prefix (its "range") by 1:1 NAT.
+A device's "file" is its wg-quick configuration. An optional second file connects to a spare peer.
+A shared subnet may also have a mapped subnet (1:1 NAT).
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from smeg.cli.program import report, shared_options, show_done, show_warning, wi
 from smeg.cli.qr import print_qr_code
 from smeg.cli.reach import accept_bridges_option, reach_in_force, reach_option
 from smeg.cli.settings import CliSettings
-from smeg.client.device_file_names import BACKUP_SUFFIX, MAX_TUNNEL_NAME, is_valid_file_name
+from smeg.client.device_file_names import MAX_TUNNEL_NAME, SPARE_SUFFIX, is_valid_file_name
 from smeg.client.devices import NewFiles, locate_device, new_device, remove_device
 from smeg.client.guests import subnets_in, with_guest_tag
 from smeg.commands.devices import (
@@ -248,8 +248,8 @@ def _output_paths(output: Path | None, has_spare: bool) -> list[Path]:
     """The files to write. The apps name a tunnel after its file, so the spare's name is cut to their length limit."""
     if output is None:
         return []
-    short_stem = output.stem[: MAX_TUNNEL_NAME - len(BACKUP_SUFFIX)]
-    spare = output.parent / f"{short_stem}{BACKUP_SUFFIX}{output.suffix}"
+    short_stem = output.stem[: MAX_TUNNEL_NAME - len(SPARE_SUFFIX)]
+    spare = output.parent / f"{short_stem}{SPARE_SUFFIX}{output.suffix}"
     return [output, spare] if has_spare else [output]
 
 

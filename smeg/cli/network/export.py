@@ -18,7 +18,7 @@ from smeg.cli.program import report, show_done, show_warning, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
 from smeg.client.configuring import load_config
-from smeg.client.static_devices import new_static_device
+from smeg.client.exported_devices import new_exported_device
 from smeg.client.wg_quick import wg_quick
 from smeg.commands.devices import DELETE_DEVICE, MAX_DEVICE_LIFETIME
 from smeg.commands.routes import PLAN, InterfacePlan
@@ -89,13 +89,13 @@ def _export_device(
     if output is None and not qr and settings.machine_format is None and sys.stdout.isatty():
         raise click.UsageError("private keys are not printed on a terminal: add --output FILE or --qr, or use a pipe")
     if output is not None:
-        with new_file(output, PRIVATE) as write, new_static_device(settings.ask, mesh, name, expires, dns) as added:
+        with new_file(output, PRIVATE) as write, new_exported_device(settings.ask, mesh, name, expires, dns) as added:
             device, text = added
             write(text)
         message = f"{name} is now in {mesh}; its configuration is in {output}"
         show_done(settings, {**device, "file": str(output)}, message)
     else:
-        with new_static_device(settings.ask, mesh, name, expires, dns) as (device, text):
+        with new_exported_device(settings.ask, mesh, name, expires, dns) as (device, text):
             if settings.machine_format is not None or not qr:
                 settings.show({**device, "configuration": text}, lambda _: click.echo(text, nl=False))
     if qr and settings.machine_format is None:

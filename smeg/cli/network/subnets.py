@@ -18,7 +18,7 @@ from smeg.cli.parameters import name
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.share_warnings import SITE_HAS_LOWER_PRIORITY
-from smeg.client.sharing import SharedNetwork, share_network, shows_real_addresses
+from smeg.client.sharing import SharedSubnet, share_network, shows_real_addresses
 from smeg.commands.shares import SHARES, UNSHARE, ServiceAddressRow, ShareList, ShareRow
 from smeg.errors import Problem
 from smeg.problems.routes import CONTAINERS_BLOCKED
@@ -78,7 +78,7 @@ def _warn_and_confirm(is_interactive: bool, warnings: Sequence[Problem], is_new:
         click.confirm("Share it anyway?", abort=True, err=True)
 
 
-def _show_shared(result: SharedNetwork, undo: str) -> None:
+def _show_shared(result: SharedSubnet, undo: str) -> None:
     for problem in result["problems"]:
         report_with_hint("problem", problem)
     for warning in result["warnings"]:
@@ -102,7 +102,7 @@ def _show_shared(result: SharedNetwork, undo: str) -> None:
     report("hint", f"to undo this, run `{undo}`")
 
 
-def _show_routes(result: SharedNetwork) -> None:
+def _show_routes(result: SharedSubnet) -> None:
     for route in result["router_routes"]:
         target = f"the subnet at {route['site']}" if "site" in route else route["mesh"]
         needed = f"{route['to']} via {route['via'] or 'this machine'}"

@@ -1,6 +1,6 @@
 """Joins a mesh for `smeg-cli up`, by an invitation or the daemon's configured token, or else creates one.
 
-An invitation is a join token, or a short one-time code that is exchanged for a token at the inviting machine. A code
+An invitation is a join token, or a join code that is exchanged for a token at the inviting machine. A code
 has the primary address of that machine, and may have a second one for machines on the same LAN.
 """
 

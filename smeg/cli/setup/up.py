@@ -1,8 +1,8 @@
 """Implements `smeg-cli up`, which starts smeg-node, creates or joins a mesh, and tests it. The command is idempotent.
 
 It writes its options to the configuration file, starts the daemon, and joins with the invitation or else finds or
-creates a mesh (`join_or_create.py`). Then it pings some members, waits for their DNS names, and prints a short one-time
-join code for the next machine, with the commands that open the firewall for it.
+creates a mesh (`join_or_create.py`). Then it pings some members, waits for their DNS names, and prints a join code for
+the next machine, with the commands that open the firewall for it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Redeems a short invitation code for a join token, at `code_server.py` on the inviting machine (SPAKE2 over TCP)."""
+"""Redeems a short code for a join token, at `code_server.py` on the inviting machine (SPAKE2 over TCP)."""
 
 from __future__ import annotations
 

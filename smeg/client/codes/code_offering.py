@@ -1,4 +1,4 @@
-"""Registers a join token with the server for short invitation codes (`code_server.py`), which it starts if needed."""
+"""Registers a join token with the server for short codes (`code_server.py`), which it starts if needed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Exchanges short invitation codes for join tokens: `python -m smeg.client.codes.code_server PORT [GROUP]`.
+"""Exchanges short codes for join tokens: `python -m smeg.client.codes.code_server PORT [GROUP]`.
 
 The process runs only while a code is valid, and keeps codes and tokens only in memory. It is separate from smeg-node,
 so that unauthenticated clients talk to a process without privileges or mesh keys. A code such as `7-amber-fox` is a

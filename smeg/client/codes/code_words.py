@@ -1,4 +1,4 @@
-"""Lists the words of short invitation codes like `7-amber-fox`: 256 for each of the two positions.
+"""Lists the words of short codes like `7-amber-fox`: 256 for each of the two positions.
 
 No two words for the same position differ by a single letter. So a typing error is noticed before the code is tried.
 """

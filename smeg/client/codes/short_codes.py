@@ -1,4 +1,4 @@
-"""Creates, parses and expires short invitation codes like `7-amber-fox@203.0.113.7`, and picks their addresses.
+"""Creates, parses and expires short codes like `7-amber-fox@203.0.113.7`, and picks their addresses.
 
 A code stands for a token, which is too long to type. The number says which code is meant and is no secret. The words
 are the password: there are 65,536 combinations, and a code is invalid after three attempts, right or wrong. The address

@@ -48,7 +48,7 @@ class DaemonFacts(Struct, frozen=True):
     has_public_peers: bool = False
     """Whether each of its meshes has another live peer with a public address."""
     has_devices: bool = False
-    """Whether it is the primary or backup peer of any device."""
+    """Whether it is the primary or spare peer of any device."""
     member_ports: tuple[int, ...] = ()
     """The UDP ports of other members."""
     zone: str = ""

@@ -178,7 +178,7 @@ def _is_other_public_peer(member: MemberRow) -> bool:
 
 
 def _has_own_devices(member_list: MemberList) -> bool:
-    """Whether this node is the current, primary or backup ("spare") peer of a device ("static")."""
+    """Whether this node is the current, primary or spare peer of a device."""
     own = {member["name"] for member in member_list["members"] if member["self"]}
     peers = (device.get(field) for device in member_list["statics"] for field in ("via", "first_peer", "spare"))
     return not own.isdisjoint(peers)

@@ -46,7 +46,7 @@ class MemberLogins:
 
 
 def unambiguous_names(listing: MemberList, records: Sequence[NameRow], zone: str) -> dict[str, str]:
-    """The members' names by id, without names that also match another member, a device ("static") or a DNS record."""
+    """The members' names by id, without names that also match another member, a device or a DNS record."""
     rows = listing["members"]
     devices = listing["statics"]
     resolver = NameResolver([  # A lookup returns each match's first argument: a node id, or else a placeholder.

@@ -1,4 +1,4 @@
-"""Upgrades one member over ssh, at its mesh address, with automatic rollback (commit-confirmed).
+"""Upgrades one member over ssh, at its mesh address, with automatic rollback.
 
 The new version is first copied to the member or built there (`delivery.py`). Then the installer starts a rollback
 timer, and switches over. This machine confirms the upgrade once the member has responded for some seconds, and neither

@@ -45,7 +45,7 @@ ROTATION_KEYS = ("planned", "former")
 """The keys of a key rotation. In the stored format, each has its own field outside `keys`."""
 
 _DEATH_TIME = struct.Struct(">8sq")
-"""An entry of `dead_since`: the key prefix of a dead member, and the Unix time of its death."""
+"""An entry of `dead_since`: the key prefix of an offline member, and the Unix time of its death."""
 _KEY_PREFIX = struct.Struct("8s")
 """An entry of `witnessed_deaths`: the key prefix of a member whose death this node has witnessed itself."""
 _EXPIRY = struct.Struct(">q32s")
@@ -74,7 +74,7 @@ class Description(Struct, frozen=True):
     contacts: tuple[Contact, ...]
     """The last known endpoints of some members, by which this node finds the mesh again if it loses its database."""
     profile: NodeProfile
-    statics: tuple[Device, ...]
+    devices: tuple[Device, ...]
     """The devices: plain WireGuard clients."""
     planned_overlap: int
     """Seconds for which the present key stays valid after a rotation; 0 if there is no planned key."""
@@ -124,9 +124,9 @@ def encode(mesh: StoredMesh, admin_key: bytes | None = None) -> bytes:
 
     if profile := mesh.profile.fields():
         body["card"] = profile  # The released name of the profile.
-    if mesh.statics:
-        body["statics"] = [device.fields() for device in mesh.statics if device.is_listed]
-    if unlisted := [device.fields() for device in mesh.statics if not device.is_listed]:
+    if mesh.devices:
+        body["statics"] = [device.fields() for device in mesh.devices if device.is_listed]
+    if unlisted := [device.fields() for device in mesh.devices if not device.is_listed]:
         body["unlistedDevices"] = unlisted
     if (planned := mesh.planned) is not None:
         body["planned"] = {"key": keys["planned"], "overlap": planned.overlap}
@@ -181,7 +181,7 @@ def parse(data: bytes, mesh: str) -> Description:
         admission=tuple(_decode_bytes(document) for document in fields["admission"]),
         contacts=tuple(_parse_contact(contact) for contact in fields["contacts"]),
         profile=_parse_profile(fields.get("card", {})),
-        statics=with_unlisted(read_devices(fields.get("statics", [])), unlisted),
+        devices=with_unlisted(read_devices(fields.get("statics", [])), unlisted),
         planned_overlap=overlap,
         former=former,
         restored=restored_at,

@@ -84,7 +84,7 @@ class MeshFolder:
 
         # A `mesh.json` that 1.7.0 has rewritten lacks the unlisted devices. Their copy brings them back.
         copied, copy_damage = loader.load(self.path, files.UNLISTED_DEVICES, _parse_unlisted)
-        devices = description.statics
+        devices = description.devices
         if all(each.is_listed for each in devices):
             devices = with_unlisted(devices, copied or ())
 
@@ -104,7 +104,7 @@ class MeshFolder:
             contacts=description.contacts,  # The last known endpoints of some members.
             root_seed=secrets.get("root"),
             admin_seed=secrets.get("admin"),
-            statics=devices,  # The devices that this peer has added.
+            devices=devices,  # The devices that this peer has added.
             profile=description.profile,
             planned=PlannedKey(secrets["planned"], description.planned_overlap) if "planned" in secrets else None,
             former=PreviousKey(secrets["former"], *description.former) if "former" in secrets else None,
@@ -215,7 +215,7 @@ class MeshFolder:
         """Run the `with` block, and then `commit` unless it has raised. The new files are written under temporary names
         first, so on a full disk the block does not run, and no file changes."""
         parsed = self._parse_description(description)
-        unlisted = [each.fields() for each in parsed.statics if not each.is_listed]
+        unlisted = [each.fields() for each in parsed.devices if not each.is_listed]
         # The copy in `devices.json` changes first. A stale one would bring the last unlisted device back after a crash.
         with loader.staged(self.path, files.DESCRIPTION, self._parse_description, description):
             if unlisted:

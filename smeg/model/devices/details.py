@@ -1,7 +1,7 @@
 """Serialises the details of a device created by `device add`: everything beyond its name, key and expiry.
 
 The device's peer publishes one annex per device, beside its device list, whose format is fixed. A device from
-`export --static` has none. *File* means the WireGuard config file, and *spare* the backup peer, which has its own file.
+`export --static` has none. *File* means the WireGuard config file. A spare peer has its own.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     exit: bool = False
     """Whether it uses the peer as an exit node."""
     spare: bytes = b""
-    """The node key of the backup peer, if any."""
+    """The node key of the spare peer, if any."""
     spare_wireguard: bytes = b""
     """The WireGuard key of that peer, as the file has it."""
     proof: bytes = b""

@@ -1,7 +1,7 @@
 """Resolves names to devices within one mesh. Each device is attached to a peer.
 
 NAME matches every device with that name. A member with the same name takes precedence, so no peer can hijack a member's
-name by adding a device. NAME.PEER matches one device. PEER is the primary peer, even while the backup peer serves it.
+name by adding a device. NAME.PEER matches one device. PEER is the primary peer, even while the spare peer serves it.
 """
 
 from __future__ import annotations

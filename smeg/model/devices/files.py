@@ -1,7 +1,7 @@
 """Defines the inputs of a device's WireGuard config files: the user's options, the networks and the chosen endpoint.
 
 A file cannot be changed once it is on the device, so members compare these inputs with the mesh's current state to tell
-when it is outdated (`actors/control/reports/members/device_files.py`). The `spare_` fields are for the backup peer's
+when it is outdated (`actors/control/reports/members/device_files.py`). The `spare_` fields are for the spare peer's
 file.
 """
 
@@ -49,7 +49,7 @@ class FileInputs(Struct, frozen=True, omit_defaults=True):
     endpoint: _Text = ""
     spare_endpoint: _Text = ""
     spare_address: _Text = ""
-    """The backup peer's address in the mesh, which changes with its key."""
+    """The spare peer's address in the mesh, which changes with its key."""
     options: FileOptions | None = None
     """None for a file that 1.3.0 has generated, which routes a shared subnet only through its mapped subnet."""
     endpoint_addresses: tuple[_Text, ...] = ()

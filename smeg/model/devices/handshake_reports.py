@@ -1,6 +1,6 @@
 """Packs a peer's reports of its devices' handshakes into an annex.
 
-The reports also decide failover. A device may have a primary and a backup peer. The one with the higher failover
+The reports also decide failover. A device may have a primary and a spare peer. The one with the higher failover
 `epoch` serves it, and the primary if both are equal. When the device connects to the one that does not serve it, that
 peer takes over by raising its epoch above the other's. No clocks are compared, and the other peer need not be alive.
 

@@ -121,8 +121,8 @@ def ambiguous_name_error(text: str, candidates: Sequence[str]) -> LocalError:
     return LocalError("ambiguous-node", f"{text!r} could be any of {listed}", "use the id, or the address of a device")
 
 
-def describe_member(member: Member, is_dead: bool) -> str:
-    return f"{member.record.name} {node_id(member.key)[:SHORT_ID_LENGTH]} ({'offline' if is_dead else 'online'})"
+def describe_member(member: Member, is_pruned: bool) -> str:
+    return f"{member.record.name} {node_id(member.key)[:SHORT_ID_LENGTH]} ({'offline' if is_pruned else 'online'})"
 
 
 def unknown_node(text: str, hint: str = "`smeg-cli members` lists them", names: Iterable[str] = ()) -> LocalError:

@@ -90,7 +90,7 @@ class RoutePolicy:
     ipv4: bool = False
     """Whether this node needs IPv4 addresses in its meshes: to use or be an IPv4 exit, or at its user's request."""
     shares: tuple[Share, ...] = ()
-    """The IPv4 subnets to share as a subnet router. Their automatic 1:1 NAT ranges are not allocated yet."""
+    """The IPv4 subnets to share as a subnet router. Their automatic mapped subnets are not allocated yet."""
     ipv4_for_all: bool = False
     """Whether this node asks all members to have IPv4 addresses."""
     paused_until: int = 0

@@ -1,6 +1,6 @@
 """Translates between the real address of a host in a shared subnet and the address at which members reach it.
 
-A *site* names where a subnet is. A `Location` is a (site, subnet) pair, and its *range* is its mapped subnet (1:1 NAT).
+A *site* names where a subnet is. A `Location` is a (site, subnet) pair, and may have a mapped subnet (1:1 NAT).
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ from smeg.model.settings.dns_records import SubnetHost
 
 
 class Sites(Struct, frozen=True):
-    ranges: Mapping[Location, IPv4Network]
+    mapped_subnets: Mapping[Location, IPv4Network]
     first_sites: Mapping[IPv4Network, str]
     """For each subnet, the alphabetically first site that shares it. Its real addresses lead there."""
 
     def mapped_address(self, host: SubnetHost) -> IPv4Address | None:
-        """The address of a host in the range of its site. None if its subnet has no range."""
-        for (site, network), site_range in self.ranges.items():
+        """The address of a host in the mapped subnet of its site. None if there is no such subnet."""
+        for (site, network), mapped_subnet in self.mapped_subnets.items():
             if site == host.site and host.address in network:
-                return site_range[int(host.address) - int(network.network_address)]
+                return mapped_subnet[int(host.address) - int(network.network_address)]
         return None
 
     def address_of(self, host: SubnetHost) -> IPv4Address | None:
@@ -37,7 +37,7 @@ class Sites(Struct, frozen=True):
 
     @property
     def names(self) -> list[str]:
-        return sorted({*(site for site, _ in self.ranges), *self.first_sites.values()})
+        return sorted({*(site for site, _ in self.mapped_subnets), *self.first_sites.values()})
 
     def hosts_at(self, address: IPv4Address) -> list[SubnetHost]:
         """The reachable hosts that have this real address or, if there are none, this mapped address."""
@@ -47,8 +47,8 @@ class Sites(Struct, frozen=True):
             return with_real_address
 
         with_mapped_address = []
-        for (site, network), site_range in self.ranges.items():
-            if address in site_range:
-                offset = int(address) - int(site_range.network_address)
+        for (site, network), mapped_subnet in self.mapped_subnets.items():
+            if address in mapped_subnet:
+                offset = int(address) - int(mapped_subnet.network_address)
                 with_mapped_address.append(SubnetHost(site, network[offset]))
         return with_mapped_address

@@ -3,7 +3,7 @@
 1. Only *changes* by admins compete. A daemon re-signs the winner under a higher number, to end a trial or to record a
    verdict. Such a *copy* stands for its original change. It is *void* if the removal of an admin has undone that
    change.
-2. A *trial* (a commit-confirmed change) is valid `until` a deadline. Then it is ignored, as if it was never signed.
+2. A *trial* is a change that is valid `until` a deadline. Then it is ignored, as if it was never signed.
 3. A change supersedes all changes in its version vector. The remaining ones are concurrent; usually there is one.
 4. Among concurrent changes the latest timestamp wins, but a timestamp in the future loses. If all of them were
    signed by 1.2.0, without version vectors, the highest number wins, as it did when they were signed.

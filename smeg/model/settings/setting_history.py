@@ -14,12 +14,12 @@ from msgspec import Struct
 
 from smeg.documents.certificates import ALL_PREFIXES
 from smeg.documents.keys import NodeKey, wireguard_text
-from smeg.documents.limits import Limit, read_limit
 from smeg.documents.records import PREFIX_BYTES
+from smeg.documents.restrictions import Restriction, read_restriction
 from smeg.documents.signed_settings import Setting
 from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import key_in_setting_name, name_and_reason
-from smeg.model.settings import limits, service_addresses, split_dns_options, tags
+from smeg.model.settings import restrictions, service_addresses, split_dns_options, tags
 from smeg.model.settings.dns_records import DNS_PORT, SplitDnsOptions, SubnetHost
 from smeg.model.settings.name_merging import RecordWrite, unpack
 from smeg.model.settings.tag_merging import signed_tags
@@ -163,24 +163,24 @@ def device_eviction_lines(versions: Sequence[Setting], member_name: MemberName) 
             )
 
 
-def limit_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+def restriction_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     for each in versions:
-        summary = _describe_limit(read_limit(each.value))
+        summary = _describe_restriction(read_restriction(each.value))
         if each.causal_context is not None and each.causal_context.original is not None:
             summary += ", signed again"
         detail = summary.replace("no expiry", "no end")  # Scripts may match the released text.
-        if (holder := limits.holder_in(each.name)) is not None:
+        if (holder := restrictions.holder_in(each.name)) is not None:
             yield HistoryLine(each, detail, subject=holder.node or holder.invite[:PREFIX_BYTES], summary=summary)
-        elif (key := limits.device_key_in(each.name)) is not None:
+        elif (key := restrictions.device_key_in(each.name)) is not None:
             detail += f"; device with the WireGuard key {wireguard_text(key)}"
             yield HistoryLine(each, detail, subject=key, device=key, summary=summary)
 
 
-def _describe_limit(limit: Limit) -> str:
-    parts = ["no expiry" if limit.ends is None else f"ends {utc_text(limit.ends)}"]
-    if not limit.exit:
+def _describe_restriction(restriction: Restriction) -> str:
+    parts = ["no expiry" if restriction.ends is None else f"ends {utc_text(restriction.ends)}"]
+    if not restriction.exit:
         parts.append("no exit node")
-    if limit.prefixes != ALL_PREFIXES:
-        subnets = " ".join(str(ipv4.unmapped(prefix)) for prefix in limit.prefixes)
+    if restriction.prefixes != ALL_PREFIXES:
+        subnets = " ".join(str(ipv4.unmapped(prefix)) for prefix in restriction.prefixes)
         parts.append(f"subnets only in {subnets}" if subnets else "no subnets")
     return ", ".join(parts)

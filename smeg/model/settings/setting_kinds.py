@@ -27,8 +27,8 @@ from smeg.model.devices import evictions
 from smeg.model.devices.device_list import Device
 from smeg.model.settings import (
     enforced_rules,
-    limits,
     name_merging,
+    restrictions,
     service_addresses,
     setting_history,
     split_dns_options,
@@ -110,15 +110,15 @@ def _tags_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem
     return TAGS_CONFLICT.problem(message)
 
 
-def _limit_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
-    states = (state for name, state in merged_states.items() if name.startswith(limits.PREFIX))
-    contested = {state.name for state in states if limits.has_conflict(state)}
+def _restriction_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
+    states = (state for name, state in merged_states.items() if name.startswith(restrictions.PREFIX))
+    contested = {state.name for state in states if restrictions.has_conflict(state)}
     if not contested:
         return None
 
-    # By the name of its setting, the member or device to which a limit applies.
-    holders = {limits.Holder.of(each.certified).setting: each.record.name for each in mesh.members.values()}
-    holders |= {limits.device_setting_name(device): device.name for device in mesh.devices}
+    # By the name of its setting, the member or device to which a restriction applies.
+    holders = {restrictions.Holder.of(each.certified).setting: each.record.name for each in mesh.members.values()}
+    holders |= {restrictions.device_setting_name(device): device.name for device in mesh.devices}
     names = first_few([holders[setting] for setting in contested & holders.keys()])
     if not names:
         return None
@@ -201,11 +201,11 @@ KINDS = (
         importance=Importance.REVOCATION,
     ),
     SettingKind(
-        name=limits.PREFIX,
+        name=restrictions.PREFIX,
         merge=MergePolicy.ITEM_BY_ITEM,
-        conflict=_limit_conflict,
+        conflict=_restriction_conflict,
         event="limit-changed",
-        history=setting_history.limit_lines,
+        history=setting_history.restriction_lines,
         importance=Importance.REVOCATION,
     ),
 )

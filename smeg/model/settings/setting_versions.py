@@ -6,8 +6,8 @@ is read as two things:
 
 - The *change* that it stands for (`Version.change`), identified by the admin's certificate and the number under which
   it was first signed. A change supersedes exactly the changes in its version vector (`seen`).
-- The version vector of its signer (`Version.signer_vector`). This supersedes nothing, but can end a *trial* (a
-  commit-confirmed change, whose deadline is `summary(setting).until`).
+- The version vector of its signer (`Version.signer_vector`). This supersedes nothing, but can end a *trial* (whose
+  deadline is `summary(setting).until`).
 
 | The version | stands for |
 |---|---|

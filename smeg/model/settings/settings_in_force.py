@@ -11,13 +11,13 @@ from functools import cached_property
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
-from smeg.documents.limits import UNLIMITED, Limit
 from smeg.documents.records import Member
 from smeg.documents.removes import AdminDocument, SettingPart
+from smeg.documents.restrictions import NO_RESTRICTION, Restriction
 from smeg.model.addressing import ipv4
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.evictions import evicted_by_settings
-from smeg.model.settings import enforced_rules, limits, name_merging, service_addresses, split_dns_options, tags
+from smeg.model.settings import enforced_rules, name_merging, restrictions, service_addresses, split_dns_options, tags
 from smeg.model.settings.dns_records import DnsRecords
 from smeg.model.settings.merged_state import MergedState, SettingsClock, merge_settings, merged_state_of
 from smeg.model.settings.service_addresses import ServiceAddress
@@ -97,19 +97,19 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
         return tags.merged_tags(member, self.merged_states).tags if may_have_tags else tags.NONE
 
     @cached_property
-    def device_limits(self) -> Mapping[str, Limit]:
-        """By the name of the setting. The roster applies the limits of members."""
+    def device_restrictions(self) -> Mapping[str, Restriction]:
+        """By the name of the setting. The roster applies the restrictions of members."""
         parts = (each for each in self.documents.values() if isinstance(each, SettingPart))
-        states = merge_settings(each for each in parts if each.setting.startswith(limits.DEVICE_PREFIX))
-        return {name: state.derive(limits.merged_limit) for name, state in states.items()}
+        states = merge_settings(each for each in parts if each.setting.startswith(restrictions.DEVICE_PREFIX))
+        return {name: state.derive(restrictions.merged_restriction) for name, state in states.items()}
 
-    def limit_of_device(self, device: Device) -> Limit:
-        if not self.device_limits:
-            return UNLIMITED
-        return self.device_limits.get(limits.device_setting_name(device), UNLIMITED)
+    def restriction_of_device(self, device: Device) -> Restriction:
+        if not self.device_restrictions:
+            return NO_RESTRICTION
+        return self.device_restrictions.get(restrictions.device_setting_name(device), NO_RESTRICTION)
 
     def disabled_past_end(self, device: Device, wall: int) -> Device:
-        """The device, disabled if its limit has ended."""
-        if device.details is None or not self.limit_of_device(device).has_ended(wall):
+        """The device, disabled if its restriction has ended."""
+        if device.details is None or not self.restriction_of_device(device).has_ended(wall):
             return device
         return replace(device, details=device.details.with_disabled(True))

@@ -37,7 +37,7 @@ class StoredMesh:
     admin_seed: Secret | None = field(default=None, repr=False)
     documents: tuple[bytes, ...] = field(default=(), repr=False)
     """All signed documents that are known: this node's own and those of others."""
-    statics: tuple[Device, ...] = ()
+    devices: tuple[Device, ...] = ()
     """The devices that this peer has added."""
     profile: NodeProfile = EMPTY_PROFILE
     """This node's alias, description and services in this mesh."""
@@ -52,7 +52,7 @@ class StoredMesh:
     stale: bool = False
     """Whether this comes from a backup, so that the other members may know newer documents of this node."""
     dead_since: tuple[tuple[bytes, int], ...] = ()
-    """The first 8 bytes of the key of each dead member, and since when it is dead in seconds since 1970."""
+    """The first 8 bytes of the key of each offline member, and since when it is offline in seconds since 1970."""
     expired_devices: tuple[tuple[int, bytes], ...] = ()
     """The expiry and the WireGuard key of each expired device that another peer has added, and that could fail over to
     this node. They are stored so that no clock change revives such a device."""
@@ -66,7 +66,7 @@ class StoredMesh:
     recent_rules: tuple[bytes, ...] = field(default=(), repr=False)
     """On an admin: the last two access rules in force outside a trial, compressed. An empty value means no rules."""
     copied_devices: bytes = b""
-    """After a restore: the digest of the published list from which `statics` were copied. Any other published list is
+    """After a restore: the digest of the published list from which `devices` were copied. Any other published list is
     newer, and replaces them. Empty once a command has changed a device."""
     awaits_member: bool = False
     """Whether no member has answered since the last restore."""

@@ -80,7 +80,7 @@ def test_an_incomplete_name_gets_a_warning(world: AdminsWorld, name: str, meant:
     world.hosts[0].do("remove-name", name=name)
 
 
-def test_a_member_can_neither_give_a_name_nor_take_a_given_name(world: AdminsWorld) -> None:
+def test_a_member_can_neither_give_a_name_nor_take_a_dns_record(world: AdminsWorld) -> None:
     other = world.hosts[1]
     assert "admin" in refusal(other, "add-name", name="git", target="host2").message
     assert "already a DNS record" in refusal(other, "put-alias", alias="wiki").message

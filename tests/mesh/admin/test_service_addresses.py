@@ -14,7 +14,7 @@ from actors.mesh.changes import Change
 from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.model.routes.shares import LAST_RANGE, Share, allocate_ranges
+from smeg.model.routes.shares import LAST_MAPPED_OCTET, Share, allocate_mapped_subnets
 from smeg.model.settings.dns_records import SubnetHost
 from smeg.util.replacing import replace
 from tests.mesh.admins_world import MESH, AdminsWorld, Member
@@ -22,7 +22,9 @@ from tests.mesh.worlds import refusal
 
 LAN = IPv4Network("192.168.1.0/24")
 SITE_AT_191 = next(
-    site for site in map("site{}".format, range(1000)) if allocate_ranges([Share(LAN, site)], {})[0].range == LAST_RANGE
+    site
+    for site in map("site{}".format, range(1000))
+    if allocate_mapped_subnets([Share(LAN, site)], {})[0].mapped_subnet == LAST_MAPPED_OCTET
 )
 """A site whose first choice of a mapped subnet is that of the services."""
 
@@ -220,7 +222,7 @@ def test_services_avoid_the_sites_and_the_mapped_subnets_in_use() -> None:
     route_subnet(router, SITE_AT_191)
     request = {"name": SITE_AT_191, "providers": [router.name], "ports": ["80"]}
     assert "is the site of a shared subnet" in refusal(admin, "add-service-address", **request).message
-    assert IPv4Address(serve(admin, "wiki", router.name)["address"]).packed[2] == LAST_RANGE - 1
+    assert IPv4Address(serve(admin, "wiki", router.name)["address"]).packed[2] == LAST_MAPPED_OCTET - 1
 
 
 @pytest.mark.parametrize("is_unaware", [False, True])
@@ -229,10 +231,12 @@ def test_a_subnet_router_skips_the_services_subnet_or_the_admin_is_told(is_unawa
     admin, router = world.hosts
     serve(admin, "wiki", admin.name)
     if is_unaware:
-        monkeypatch.setattr("smeg.model.routes.shares.allocate_ranges", lambda *given: allocate_ranges(*given[:3]))
+        monkeypatch.setattr(
+            "smeg.model.routes.shares.allocate_mapped_subnets", lambda *given: allocate_mapped_subnets(*given[:3])
+        )
     route_subnet(router, SITE_AT_191)
     (share,) = facts(admin).shares[router.key]
-    assert (share.range == LAST_RANGE) is is_unaware
+    assert (share.mapped_subnet == LAST_MAPPED_OCTET) is is_unaware
     assert [len(notes(each, "service-address-conflict")) for each in (admin, router)] == [int(is_unaware), 0]
 
 

@@ -30,8 +30,8 @@ PHONE = Device("phone", bytes(range(32)), 2**40)
 class Resumed:
     """A node that starts with these settings. Its record before the start had the contents `earlier`."""
 
-    def __init__(self, settings: MeshSettings, earlier: OwnRecord, statics: tuple[Device, ...] = ()) -> None:
-        context, record = context_of(MESH, NODE, statics=statics), record_of(NODE.record(1, earlier))
+    def __init__(self, settings: MeshSettings, earlier: OwnRecord, devices: tuple[Device, ...] = ()) -> None:
+        context, record = context_of(MESH, NODE, devices=devices), record_of(NODE.record(1, earlier))
         self.role = OwnRole(context, settings)
         self.role.update(m.InterfaceReady(MESH.id, "smeg0", "kernel", 51820), 0.0)
         self.role.resume(record)
@@ -45,7 +45,7 @@ class Resumed:
 
 
 @pytest.mark.parametrize(
-    ("allowed", "setting", "statics", "reason", "has_endpoints"),
+    ("allowed", "setting", "devices", "reason", "has_endpoints"),
     [
         (Role.CLIENT, RoleSetting.PEER, (), "", False),
         (Role.CLIENT, RoleSetting.METERED, (), "metered", False),
@@ -56,13 +56,13 @@ class Resumed:
     ],
 )
 def test_the_role_of_a_node_that_cannot_be_dialled(
-    allowed: Role, setting: RoleSetting, statics: tuple[Device, ...], reason: str, has_endpoints: bool
+    allowed: Role, setting: RoleSetting, devices: tuple[Device, ...], reason: str, has_endpoints: bool
 ) -> None:
-    node = Resumed(replace(AUTO, role=setting), OwnRecord("own", client="udp"), statics)
+    node = Resumed(replace(AUTO, role=setting), OwnRecord("own", client="udp"), devices)
     contents = node.role.record_contents(allowed)
     assert (contents.client, bool(contents.gossip), bool(contents.wireguard)) == (reason, has_endpoints, has_endpoints)
-    assert contents.keepalive == (25 if reason or statics or allowed is Role.CLIENT else 0)
-    assert contents.diallable == (not statics)
+    assert contents.keepalive == (25 if reason or devices or allowed is Role.CLIENT else 0)
+    assert contents.diallable == (not devices)
 
 
 def test_a_node_that_forwards_packets_stays_a_peer_and_is_a_client_as_soon_as_it_stops() -> None:
@@ -161,15 +161,15 @@ def test_a_newcomer_that_restarts_before_its_test_stays_a_client_unless_it_has_a
     assert (contents.client, contents.diallable) == ("", True)
 
 
-@pytest.mark.parametrize(("statics", "reason_after_restart"), [((), "tcp+udp"), ((PHONE,), "")])
+@pytest.mark.parametrize(("devices", "reason_after_restart"), [((), "tcp+udp"), ((PHONE,), "")])
 def test_an_untested_fallback_peer_is_undiallable_also_after_a_restart(
-    statics: tuple[Device, ...], reason_after_restart: str
+    devices: tuple[Device, ...], reason_after_restart: str
 ) -> None:
-    node = Resumed(AUTO, OwnRecord("own", (HERE,), client="untested"), statics)
+    node = Resumed(AUTO, OwnRecord("own", (HERE,), client="untested"), devices)
     node.role.update(m.MembersChanged(MESH.id, STORE.members), 0.0)
     act_until_settled(node.role.act, FALLBACK_AFTER)
     contents = node.next_record()
     assert (contents.client, contents.diallable, contents.keepalive) == ("", False, 25)
 
-    restarted = Resumed(AUTO, contents, statics).next_record()
-    assert (restarted.client, restarted.diallable) == (reason_after_restart, not statics)
+    restarted = Resumed(AUTO, contents, devices).next_record()
+    assert (restarted.client, restarted.diallable) == (reason_after_restart, not devices)

@@ -53,7 +53,7 @@ def test_an_eviction_outlives_its_admin(end):
     assert not has_tunnel(mesh.spare)
     assert not knows(mesh.founder)
     mesh.first.start()
-    assert mesh.world.run(30, lambda: not mesh.first.disk.load().meshes[0].statics)
+    assert mesh.world.run(30, lambda: not mesh.first.disk.load().meshes[0].devices)
     assert "evicted" in refusal(mesh.first, "add-device", name="again", wireguard=wireguard_text(KEY)).message
 
 

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from actors.membership.core import Membership
-from actors.mesh.devices.backup_peers import devices_backed_by
 from actors.mesh.devices.served_devices import DISCONNECTED_AFTER_SECONDS, TAKEOVER_BURST, TAKEOVER_INTERVAL_SECONDS
+from actors.mesh.devices.spare_peers import devices_with_spare
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.documents.keys import wireguard_text
@@ -195,7 +195,7 @@ def test_no_peer_crowds_the_devices_of_another_out_of_a_spare() -> None:
     members = core(spare, "membership@", Membership).store.roster.members
     details = DeviceDetails(KEY, spare=spare.key, spare_wireguard=members[spare.key].certified.wireguard)
     devices = [(peer.key, Device("phone", KEY, NEVER, details, peer.key)) for peer in (greedy,) * 9 + (modest,)]
-    assert [each.primary_peer for each in devices_backed_by(spare.key, members, devices)[:2]] == [
+    assert [each.primary_peer for each in devices_with_spare(spare.key, members, devices)[:2]] == [
         greedy.key,
         modest.key,
     ]

@@ -39,7 +39,7 @@ def add(world: World, host: Host, name: str, **options: Any) -> Any:
 
 
 def saved_devices(host: Host) -> set[str]:
-    return {device.name for device in host.disk.load().meshes[0].statics}
+    return {device.name for device in host.disk.load().meshes[0].devices}
 
 
 def listed_devices(host: Host) -> set[str]:

@@ -129,7 +129,7 @@ def test_after_a_restore_a_node_recovers_what_it_had_published_since_the_backup(
     newest = max(node.published, key=lambda each: each.order)
     assert newest.counter > 7
     assert newest.profile.alias == node.on_disk.profile.alias == ("later" if others_answer else "backup")
-    assert node.on_disk.statics == ((phone,) if others_answer else ())
+    assert node.on_disk.devices == ((phone,) if others_answer else ())
     assert not node.on_disk.stale
 
 

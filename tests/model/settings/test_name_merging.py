@@ -1,4 +1,4 @@
-"""The value of the setting with the given names. `tests/mesh/admin/test_giving_names.py` has admins that disagree."""
+"""The value of the setting with the DNS records. `tests/mesh/admin/test_giving_names.py` has admins that disagree."""
 
 from __future__ import annotations
 

@@ -298,7 +298,7 @@ class RulesReport:
 
         ids = {member.id for member in members}
         for _, device in facts.devices.values():
-            if facts.settings.limit_of_device(device).has_ended(self._wall):
+            if facts.settings.restriction_of_device(device).has_ended(self._wall):
                 ids.add(wireguard_text(device.wireguard))
         return members, frozenset(ids)
 

@@ -19,8 +19,8 @@ def expiry_changes(view: MeshView, new: MeshFacts) -> Iterator[tuple[str, str, s
         return
     for peer, device in old.devices.values():
         where = f"on {view.display_name(device.primary_peer or peer)}"
-        had_ended = old.settings.limit_of_device(device).has_ended(old.wall)
-        has_ended = new.settings.limit_of_device(device).has_ended(new.wall)
+        had_ended = old.settings.restriction_of_device(device).has_ended(old.wall)
+        has_ended = new.settings.restriction_of_device(device).has_ended(new.wall)
         if device.expires <= new.wall or (has_ended and not had_ended):
             yield "device-expired", device.name, where
         elif had_ended and not has_ended:
@@ -87,7 +87,7 @@ def _change_kind(old: Device | None, new: Device) -> str | None:
 
 
 def _handshake_peer(annexes: Annexes, primary_peer: NodeKey, device: Device) -> NodeKey | None:
-    """The device's primary or backup (`spare`) peer, if that peer has ever reported a handshake with the device."""
+    """The device's primary or spare peer, if that peer has ever reported a handshake with the device."""
     peers = (primary_peer,) if device.details is None else (primary_peer, NodeKey(device.details.spare))
     with_handshake = (peer for peer in peers if handshake_reports.published_report(annexes, peer, device.wireguard).at)
     return next(with_handshake, None)

@@ -41,7 +41,7 @@ _KIND_BY_REASON: Mapping[str, str] = {
 }
 """The event kind, by the reason why a node is no longer a member: `hidden` is an offline ephemeral member, `orphaned`
 an invalid certificate chain, `usurping` the use of another member's keys, `quarantined` an overused token, and
-`forgotten` an admin's removal of a dead node."""
+`forgotten` an admin's removal of an offline node."""
 
 
 class Event(Struct, frozen=True):

@@ -3,7 +3,7 @@
 A shared IPv4 subnet may have a mapped subnet (1:1 NAT). A file always routes the mapped subnets. With the option
 `RANGES` it leaves out the real addresses, which could clash with the device's own LAN.
 
-Serialised fields and messages call a mapped subnet `range`, and a device's backup peer `spare`. `view.table` has the
+Serialised fields and messages call a mapped subnet `range`. `view.table` has the
 mesh's members by key, and `view.facts.network` is its IPv4 network. `_ALL_MESHES` contains every mesh's IPv6 prefix.
 """
 
@@ -85,15 +85,15 @@ class DeviceFiles:
         if not options.endpoint:
             yield from self._endpoint_change(peer, file.endpoint)
         if details.spare:
-            yield from self._backup_peer_changes(NodeKey(details.spare), file)
+            yield from self._spare_peer_changes(NodeKey(details.spare), file)
 
-    def _backup_peer_changes(self, backup: NodeKey, file: FileInputs) -> Iterator[str]:
-        """A device has a second file for its backup peer."""
-        if backup not in self._view.table:
+    def _spare_peer_changes(self, spare: NodeKey, file: FileInputs) -> Iterator[str]:
+        """A device has a second file for its spare peer."""
+        if spare not in self._view.table:
             yield "its spare peer is no longer a member"
-        elif str(self._view.table[backup].address) != file.spare_address:
-            yield f"its spare peer {self._view.display_name(backup)} has another key"
-        yield from self._endpoint_change(backup, file.spare_endpoint)
+        elif str(self._view.table[spare].address) != file.spare_address:
+            yield f"its spare peer {self._view.display_name(spare)} has another key"
+        yield from self._endpoint_change(spare, file.spare_endpoint)
 
     def _endpoint_change(self, peer: NodeKey, endpoint: str) -> Iterator[str]:
         member = self._view.table.get(peer)
@@ -117,7 +117,7 @@ class DeviceFiles:
     def _always_routed(self, peer: NodeKey) -> list[Network]:
         """The mapped subnets and the IPv6 prefixes, without those inside the overlay's own networks."""
         facts = self._view.facts
-        return disjoint_from((*facts.ranges.values(), *self._ipv6_prefixes(peer)), (facts.network, _ALL_MESHES))
+        return disjoint_from((*facts.mapped_subnets.values(), *self._ipv6_prefixes(peer)), (facts.network, _ALL_MESHES))
 
     def _ipv6_prefixes(self, peer: NodeKey) -> list[IPv6Network]:
         """The shared IPv6 subnets. If `peer` is this node, also its routes other than the default route."""
@@ -143,7 +143,7 @@ class DeviceFiles:
     def _unmapped_subnets(self) -> list[Network]:
         facts = self._view.facts
         shares = (share for of_member in facts.shares.values() for share in of_member)
-        return disjoint_from((share.network for share in shares if share not in facts.ranges), [facts.network])
+        return disjoint_from((share.network for share in shares if share not in facts.mapped_subnets), [facts.network])
 
     @cached_property
     def _ipv6_shares(self) -> Mapping[NodeKey, Collection[IPv6Network]]:

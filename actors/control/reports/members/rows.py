@@ -1,7 +1,7 @@
 """Builds the rows of `members`, `device list` and `list-meshes`, and the advertised networks in `status`.
 
 `smeg/commands/` documents the fields. `condition` is the `state` or "unreachable"; `presence` simplifies `state`.
-In the JSON, `first_peer` and `spare` are a device's primary and backup peer, `warm` is a client's standby relay, and
+In the JSON, `first_peer` is a device's primary peer, `warm` is a client's standby relay, and
 `rights` are a member's permissions. `epoch` counts the leader's liveness rounds. `own` is this node, `now` is monotonic
 seconds, and `wall` is Unix time. `view.table` has the members by key.
 """
@@ -40,7 +40,7 @@ from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
-from smeg.model.devices.device_list import Device, backup_peer_of
+from smeg.model.devices.device_list import Device, spare_peer_of
 from smeg.model.devices.handshake_reports import published_report
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.membership.published_ports import published_ports
@@ -147,7 +147,7 @@ def member_rows(
             "protocol": member.record.protocol,
             "admitted_by": view.node_reference(certified.countersigner) if certified.countersigner else None,
             "expires": certified.expires,
-            "ends": member.limit.ends,
+            "ends": member.restriction.ends,
             "rights": grant_as_json(certified.grant),
             **_traffic_fields(view.peer_stats.get(certified.wireguard)),
             **paths.fields(key),
@@ -172,7 +172,7 @@ def expired_rows(view: MeshView) -> list[ExpiredMember]:
         {
             "node": node_id(each.key),
             "name": each.record.name,
-            "ends": each.limit.ends or 0,
+            "ends": each.restriction.ends or 0,
             "tags": sorted(view.facts.settings.tags_of(each)),
             **_owner_field(view.facts.settings.tags_of(each)),
         }
@@ -186,7 +186,7 @@ def absent_rows(view: MeshView, wall: int) -> list[AbsentMachine]:
     for entry in inventory.machines:
         if entry.state.rank:
             tags = sorted(inventory.tags_of(entry))
-            ends = inventory.limit_of(entry).ends
+            ends = inventory.restriction_of(entry).ends
             row = AbsentMachine(id=entry.id, name=entry.name, state=entry.state.value, tags=tags, ends=ends)
             if owner := owner_of(tags):
                 row["owner"] = owner.name
@@ -205,9 +205,9 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
     ipv4 = facts.device_ipv4
 
     def row(address: IPv6Address, peer: NodeKey, device: Device) -> DeviceRow:
-        """`peer` serves the device now. It is the primary peer or the backup peer."""
+        """`peer` serves the device now. It is the primary peer or the spare peer."""
         primary = device.primary_peer or peer
-        backup = backup_peer_of(device, view.table)
+        spare = spare_peer_of(device, view.table)
         presence = _device_presence(view, peer, device)
         last_connected = _last_connected(view, peer, device, wall)
         state = _device_state(view, own, peer, device.wireguard, presence, last_connected)
@@ -228,7 +228,7 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
             "peer": node_id(peer),
             "first_peer": view.display_name(primary),
             "first_peer_id": node_id(primary),
-            "spare": view.display_name(backup) if backup else None,
+            "spare": view.display_name(spare) if spare else None,
             "disabled": presence == "disabled",
             "connected": presence != "disabled" and _is_connected(view, peer, device.wireguard),
             "last_connected": last_connected,
@@ -236,7 +236,7 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
             "last_seen": None if presence == "online" else _device_last_seen(view, peer, device, last_connected),
             "wireguard": wireguard_text(device.wireguard),
             "expires": device.expires,
-            "ends": facts.settings.limit_of_device(device).ends,
+            "ends": facts.settings.restriction_of_device(device).ends,
             "added_here": primary == own,
             "uses_exit": device.details is not None and device.details.exit,
             "outdated": files.stale_reasons(primary, device, has_ipv4=address in ipv4),
@@ -288,7 +288,7 @@ def _device_last_seen(view: MeshView, peer: NodeKey, device: Device, last_connec
 
 
 def _last_connected(view: MeshView, peer: NodeKey, device: Device, wall: int) -> int | None:
-    peers = {device.primary_peer or peer, backup_peer_of(device, view.table) or peer}
+    peers = {device.primary_peer or peer, spare_peer_of(device, view.table) or peer}
     times = [published_report(view.facts.annexes, each, device.wireguard).at for each in peers]
     tunnel = view.peer_stats.get(device.wireguard)
     if tunnel is not None and tunnel.age is not None:

@@ -8,7 +8,7 @@ Labels have low cardinality, such as a mesh, a role or a reason. They are never 
 admin has named it as a provider. Counters are initialised to 0, because `rate()` would miss the first increment of a
 series that appears later.
 
-A refresh, or epoch, is a liveness round that the leader starts. A quarantined node has joined with an overused token.
+An epoch ("refresh" in the help) is a round of the roll call. A quarantined node has joined with an overused token.
 """
 
 from __future__ import annotations
@@ -147,11 +147,11 @@ def _members_by_role_and_state(view: MeshView) -> Samples:
 def _access_ends(view: MeshView, node: NodeKey) -> Samples:
     own = view.table.get(node) or view.past_end.get(node)
     facts = view.facts
-    device_limits = (facts.settings.limit_of_device(device) for _, device in facts.devices.values())
-    member_ends = [member.limit.ends for member in view.table.values() if member.limit.ends]
-    device_ends = [limit.ends for limit in device_limits if limit.ends and limit.ends > facts.wall]
+    device_restrictions = (facts.settings.restriction_of_device(device) for _, device in facts.devices.values())
+    member_ends = [member.restriction.ends for member in view.table.values() if member.restriction.ends]
+    device_ends = [each.ends for each in device_restrictions if each.ends and each.ends > facts.wall]
     ends = {
-        "self": own.limit.ends if own is not None else None,
+        "self": own.restriction.ends if own is not None else None,
         "member": min(member_ends, default=None),
         "device": min(device_ends, default=None),
     }

@@ -77,7 +77,7 @@ def _notes(subnet: Network, views: list[MeshView]) -> Iterator[Problem]:
     for view in views:
         if view is winners[0]:
             continue
-        for (_, network), mapped_subnet in view.facts.sites.ranges.items():
+        for (_, network), mapped_subnet in view.facts.sites.mapped_subnets.items():
             if network == subnet:
                 mapped.append(f"{mapped_subnet} in {view.name}")
     if mapped:

@@ -142,8 +142,8 @@ def _address_conflicts(report: ServiceReport) -> list[Problem]:
 
     for node, shares in facts.shares.items():
         for share in shares:
-            # A provider's offer has a chosen range. Only automatic ones can lie in the services' /24.
-            mapped = facts.ranges.get(share) if isinstance(share.range, int) else None
+            # A provider's offer has a chosen mapped subnet. Only automatic ones can lie in the services' /24.
+            mapped = facts.mapped_subnets.get(share) if isinstance(share.mapped_subnet, int) else None
             if mapped is not None and service.address in mapped:
                 router = report.view.display_name(node)
                 message = f"{subject} hides one host of {mapped}, to which {router} maps {share.network}"

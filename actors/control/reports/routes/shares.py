@@ -72,7 +72,7 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
     impairments = last_resort_reasons(view)
 
     def row(key: NodeKey, network: Network, both_ways: bool, ipv4_share: Share | None = None) -> ShareRow:
-        mapped = facts.ranges.get(ipv4_share) if ipv4_share is not None else None
+        mapped = facts.mapped_subnets.get(ipv4_share) if ipv4_share is not None else None
         return {
             "network": str(network),
             **view.advertiser(key, own),

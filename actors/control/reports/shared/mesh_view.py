@@ -68,7 +68,7 @@ class MeshView(Struct):
     admin_count: int = 1
     liveness: m.LivenessChanged | None = None
     dead_since: Mapping[NodeKey, int] = field(default_factory=dict)
-    """Since when each pruned member has been dead, in Unix time."""
+    """Since when each pruned member has been offline, in Unix time."""
     observed_failures: frozenset[bytes] = frozenset()
     """The key prefixes of the members whose time of failure was observed, and is not just an upper bound."""
     snapshot: m.FactsChanged | None = None
@@ -94,7 +94,7 @@ class MeshView(Struct):
     former_members: FormerMembers = field(default_factory=FormerMembers)
     preshared: m.PresharedKeyStatuses = field(default_factory=lambda: m.PresharedKeyStatuses(""))
     found_at: Mapping[bytes, Endpoint] = field(default_factory=dict)
-    """Where a member has answered when this node joined with its one-time code (`up CODE`), by CurveZMQ key."""
+    """Where a member has answered when this node used its join code (`up CODE`), by CurveZMQ key."""
     path_quality: Mapping[NodeKey, Quality] = field(default_factory=dict)
     """The quality of the paths to members with which this host exchanges packets."""
     is_isolated: bool = False  # Whether this node hears no member.
@@ -247,7 +247,7 @@ class MeshView(Struct):
 
     @property
     def rules_trial_until(self) -> int:
-        """When unconfirmed access rules roll back (commit-confirmed), in Unix time. 0 if there are none."""
+        """When unconfirmed access rules roll back, in Unix time. 0 if there are none."""
         rules = self.facts.settings.rules.setting
         return summary(rules).until if rules is not None else 0
 

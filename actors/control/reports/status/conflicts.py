@@ -17,7 +17,7 @@ from smeg.model.addressing import seniority
 from smeg.model.devices.numbers import address_in_file
 from smeg.model.membership.annex_table import annexes_with_label
 from smeg.model.membership.precedence import Tenure
-from smeg.model.routes.shares import range_of
+from smeg.model.routes.shares import mapped_subnet_of
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import ALIAS_SHARED, ALIAS_TAKEN, NAME_CONFLICT, NAME_SHARED, NAME_TAKEN
 from smeg.problems.routes import ADDRESS_CONFLICT
@@ -165,8 +165,8 @@ def _address_conflicts(view: MeshView) -> Iterator[Problem]:
 
     for node, shares in facts.shares.items():
         for share in shares:
-            if share.range and share not in facts.ranges:
-                mapped_subnet = range_of(facts.network, share)
+            if share.mapped_subnet and share not in facts.mapped_subnets:
+                mapped_subnet = mapped_subnet_of(facts.network, share)
                 yield note(node, f"claims the mapped subnet {mapped_subnet}, which leads to another site")
 
     holders = {ipv4: device for device, ipv4 in facts.device_ipv4.items()}

@@ -61,7 +61,7 @@ def why_unserved(report: ServiceReport) -> str:
 
 def _why_unused(routes: RouteReports, router: SubnetRouter, to: Address) -> str:
     view = router.view
-    if router.is_dead:
+    if router.is_pruned:
         return pruned_reason(view, router.node)
     if not routes.forecast.policy.of(view.id, view.name).imports.permits(router.prefix_with(to)):
         return "importRoutes of this node declines it"
@@ -93,8 +93,9 @@ def _why_no_exit(routes: RouteReports, to: Address) -> str:
                 exits.append((view, key))
 
     if routes.forecast.policy.uses_exit:
-        dead = [f"; {pruned_reason(view, key)}" for view, key in exits if key in view.pruned]
-        return f"this node is set to use an exit node, but has none for IPv{to.version} now{''.join(dead[:MAX_NAMED])}"
+        pruned = [f"; {pruned_reason(view, key)}" for view, key in exits if key in view.pruned]
+        reasons = "".join(pruned[:MAX_NAMED])
+        return f"this node is set to use an exit node, but has none for IPv{to.version} now{reasons}"
     if exits:
         return f"nobody advertises {to}, and this node does not use an exit node; run `smeg-cli exit use` to use one"
     return ""

@@ -27,7 +27,7 @@ class SubnetRouter(Struct, frozen=True):
         return self.view.display_name(self.node)
 
     @property
-    def is_dead(self) -> bool:
+    def is_pruned(self) -> bool:
         return self.node in self.view.pruned
 
     def prefix_with(self, address: Address) -> Network:
@@ -45,7 +45,7 @@ def subnet_routers_for(views: Iterable[MeshView], address: Address) -> list[Subn
     """The routers whose real or mapped subnet contains the address, sorted by longest prefix, site and liveness."""
     routers = (each for view in views for each in _subnet_routers(view, address.version))
     found = (each for each in routers if address in each.prefix_with(address))
-    return sorted(found, key=lambda each: (-each.prefix_with(address).prefixlen, each.site, each.is_dead))
+    return sorted(found, key=lambda each: (-each.prefix_with(address).prefixlen, each.site, each.is_pruned))
 
 
 def mapped_subnet_notes(routers: Iterable[SubnetRouter], address: Address) -> list[str]:
@@ -55,7 +55,7 @@ def mapped_subnet_notes(routers: Iterable[SubnetRouter], address: Address) -> li
         if each.mapped is not None and address not in each.mapped:
             alias = _translate(address, each.mapped)
             note = f"{alias} in the mapped subnet {each.mapped} translates to {address} behind {each.name}"
-            if each.is_dead:
+            if each.is_pruned:
                 note += f", but {each.name} does not answer"
             notes.setdefault(each.mapped, note)
     return list(notes.values())
@@ -79,7 +79,7 @@ def _subnet_routers(view: MeshView, family: int) -> Iterator[SubnetRouter]:
 
     for node in view.facts.shares:  # The IPv4 subnets.
         for share in view.subnets_of(node):
-            yield SubnetRouter(view, node, share.network, site=share.site, mapped=view.facts.ranges.get(share))
+            yield SubnetRouter(view, node, share.network, site=share.site, mapped=view.facts.mapped_subnets.get(share))
 
 
 def _translate(address: Address, network: Network) -> Address:

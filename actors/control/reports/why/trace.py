@@ -303,7 +303,7 @@ class Tracer:
     def _steps_to_device(self, view: MeshView, to: IPv6Address) -> list[Step]:
         if (entry := view.facts.at(self._wall).devices.get(to)) is not None:
             primary_peer, device = entry
-            if view.facts.settings.limit_of_device(device).has_ended(self._wall):
+            if view.facts.settings.restriction_of_device(device).has_ended(self._wall):
                 raise _Unreachable(f"the access of the device {device.name} has expired")
             if device.details is not None and device.details.disabled:
                 raise _Unreachable(f"the device {device.name} is disabled on {view.display_name(primary_peer)}")

@@ -1,4 +1,4 @@
-"""Adds a "static" device for `export --static`: a plain WireGuard client without DNS names or its own IPv4 address."""
+"""Adds a device for `export --static`: a plain WireGuard client without DNS names or its own IPv4 address."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from smeg.util.prefixes import disjoint_from, parse_networks
 
 
 @contextmanager
-def new_static_device(
+def new_exported_device(
     ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]
 ) -> Iterator[tuple[NewDeviceFields, str]]:
     """Add a device. Yields its name, address and expiry, and its config file.
@@ -36,7 +36,7 @@ def new_static_device(
     added = ask(ADD_STATIC({"mesh": mesh, "name": label_or_text(name), "wireguard": public, "expires": expires}))
     try:
         endpoint_in_file = next(iter(added["endpoints"]), "")
-        shared = _shared_networks(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
+        shared = _shared_subnets(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
         plan["routes"] = [*plan["routes"], *shared]
         device = NewDeviceFields(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
         if "warning" in added:
@@ -47,7 +47,7 @@ def new_static_device(
         raise
 
 
-def _shared_networks(ask: Ask, plan: InterfacePlan, endpoint: str) -> list[str]:
+def _shared_subnets(ask: Ask, plan: InterfacePlan, endpoint: str) -> list[str]:
     """The shared IPv4 subnets for a device's AllowedIPs. A mapped subnet (1:1 NAT) replaces the real one. Subnets that
     overlap the mesh's network are left out, and so are those that contain `endpoint`, to avoid a routing loop."""
     rows = [row for row in ask(SHARES({}))["shares"] if row["mesh"] == plan["mesh"]["name"]]

@@ -1,9 +1,10 @@
-"""Names and merges the settings that hold *limits*: caps on permissions and expiry (`smeg/documents/limits.py`).
+"""Names and merges the settings that hold *restrictions*: caps on permissions and expiry
+(`smeg/documents/restrictions.py`).
 
 | Name of the setting | Holder |
 |---|---|
 | `limit:INVITATION:NODE` | one membership. INVITATION is empty for the node that created the mesh. |
-| `limit:INVITATION:` | all members that joined with the invitation, and have no limit of their own |
+| `limit:INVITATION:` | all members that joined with the invitation, and have no restriction of their own |
 | `limit:device:KEY:ADDED` | one addition of a device |
 
 A change replaces the changes that its admin had seen. Concurrent changes all apply, so the stricter one wins.
@@ -19,8 +20,8 @@ from typing import NamedTuple
 
 from smeg.documents.addresses import key_text
 from smeg.documents.keys import base32
-from smeg.documents.limits import UNLIMITED, Limit, read_limit
 from smeg.documents.records import CertifiedNode
+from smeg.documents.restrictions import NO_RESTRICTION, Restriction, read_restriction
 from smeg.model.devices.device_list import Device
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.tags import device_admission_id
@@ -68,15 +69,15 @@ def _decode(key: str | None) -> bytes:
     return b32decode(f"{key}====", casefold=True) if key else b""
 
 
-def merged_limit(state: MergedState) -> Limit:
-    return reduce(and_, _concurrent_limits(state) or [UNLIMITED])
+def merged_restriction(state: MergedState) -> Restriction:
+    return reduce(and_, _concurrent_restrictions(state) or [NO_RESTRICTION])
 
 
 def has_conflict(state: MergedState) -> bool:
-    """Whether admins have signed different limits concurrently."""
+    """Whether admins have signed different restrictions concurrently."""
     has_several_signers = len({each.by for each in state.settings}) > 1  # This is much cheaper than the merge.
-    return has_several_signers and len(set(_concurrent_limits(state))) > 1
+    return has_several_signers and len(set(_concurrent_restrictions(state))) > 1
 
 
-def _concurrent_limits(state: MergedState) -> list[Limit]:
-    return [read_limit(each.setting.value) for each in state.concurrent]
+def _concurrent_restrictions(state: MergedState) -> list[Restriction]:
+    return [read_restriction(each.setting.value) for each in state.concurrent]

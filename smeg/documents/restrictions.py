@@ -1,8 +1,8 @@
-"""Defines the *limit* that an admin signs for a member, a device or an invitation, and its encoding.
+"""Defines the *restriction* that an admin signs for a member, a device or an invitation, and its encoding.
 
-A member chooses which of its certificates it presents, so no certificate can take a permission away. A limit can: it is
-a mesh-wide setting (`smeg/model/settings/limits.py`), which all members apply to every certificate of its holder.
-It does not cover the role, because all members have to agree on who is a peer.
+A member chooses which of its certificates it presents, so no certificate can take a permission away. A restriction can:
+it is a mesh-wide setting (`smeg/model/settings/restrictions.py`), which all members apply to every certificate of its
+holder. It does not cover the role, because all members have to agree on who is a peer.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from smeg.util.untrusted_json import parse_json
 _Time = Annotated[int, Meta(ge=0, le=MAX_END)]
 
 
-class Limit(Struct, frozen=True):
+class Restriction(Struct, frozen=True):
     """The most that the holder may do, whatever its certificate says. Times are in seconds since 1970."""
 
     prefixes: tuple[IPv6Network, ...] = ALL_PREFIXES
@@ -36,19 +36,19 @@ class Limit(Struct, frozen=True):
         return self.ends is not None and self.ends <= wall
 
     def narrow(self, grant: Grant) -> Grant:
-        """The permissions that both a certificate and this limit allow."""
+        """The permissions that both a certificate and this restriction allow."""
         return replace(grant, prefixes=_overlap(grant.prefixes, self.prefixes), exit=grant.exit and self.exit)
 
-    def __and__(self, other: Limit) -> Limit:
+    def __and__(self, other: Restriction) -> Restriction:
         """The stricter value of each field."""
-        # The limit that ends first gives both times. A permanent one sorts last, and `since` breaks a tie.
-        earlier = min(self, other, key=lambda limit: (limit.ends is None, limit.ends, limit.since))
+        # The restriction that ends first gives both times. A permanent one sorts last, and `since` breaks a tie.
+        earlier = min(self, other, key=lambda each: (each.ends is None, each.ends, each.since))
         prefixes = tuple(sorted(_overlap(self.prefixes, other.prefixes)))
-        return Limit(prefixes, self.exit and other.exit, earlier.ends, earlier.since)
+        return Restriction(prefixes, self.exit and other.exit, earlier.ends, earlier.since)
 
 
-UNLIMITED = Limit()
-NO_ACCESS = Limit(prefixes=(), exit=False, ends=1)  # It ended in 1970.
+NO_RESTRICTION = Restriction()
+NO_ACCESS = Restriction(prefixes=(), exit=False, ends=1)  # It ended in 1970.
 
 
 def _overlap(first: Collection[IPv6Network], second: Collection[IPv6Network]) -> tuple[IPv6Network, ...]:
@@ -70,14 +70,15 @@ class _Fields(Struct):
     since: _Time
 
 
-def write_limit(limit: Limit) -> bytes:
-    return msgspec.json.encode(_Fields(list(map(str, limit.prefixes)), limit.exit, limit.ends, limit.since))
+def write_restriction(restriction: Restriction) -> bytes:
+    prefixes = list(map(str, restriction.prefixes))
+    return msgspec.json.encode(_Fields(prefixes, restriction.exit, restriction.ends, restriction.since))
 
 
-def read_limit(value: bytes) -> Limit:
+def read_restriction(value: bytes) -> Restriction:
     """A malformed value allows nothing, until an admin replaces it."""
     try:
         fields = msgspec.convert(parse_json(value), _Fields)
-        return Limit(tuple(map(IPv6Network, fields.prefixes)), fields.exit, fields.ends, fields.since)
+        return Restriction(tuple(map(IPv6Network, fields.prefixes)), fields.exit, fields.ends, fields.since)
     except ValueError:
         return NO_ACCESS

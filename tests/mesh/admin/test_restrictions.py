@@ -6,7 +6,7 @@ import pytest
 
 from actors.membership.core import Membership
 from actors.mesh.identity.own_certificate import OwnCertificate
-from smeg.documents.limits import UNLIMITED
+from smeg.documents.restrictions import NO_RESTRICTION
 from smeg.errors import LocalError
 from tests.mesh.worlds import DAY, codes, days_left, days_pass, only_via, quick_mesh, refusal, started_world
 
@@ -60,12 +60,12 @@ def restart(host):
 
 
 def ignore_limits(monkeypatch, host):
-    """From its next start, the host applies no limit, and adopts a narrower certificate only for a new key."""
+    """From its next start, the host applies no restriction, and adopts a narrower certificate only for a new key."""
     key, begin, offers = host.dashboard.node, Membership.begin, OwnCertificate._offers
 
     def begin_without_limits(core, now):
         if core._own == key:
-            core.store.roster.limits.of = lambda certified: UNLIMITED
+            core.store.roster.restrictions.of = lambda certified: NO_RESTRICTION
         return begin(core, now)
 
     def wide_offers(own):
@@ -137,7 +137,7 @@ def test_a_member_that_was_shortened_while_it_was_off_learns_why_it_is_out():
     assert not team.server.dashboard.members("demo")["expired"]
 
 
-def test_a_member_that_ignores_its_limit_gains_nothing_in_a_year(monkeypatch):
+def test_a_member_that_ignores_its_restriction_gains_nothing_in_a_year(monkeypatch):
     team = Team(exit=True, prefixes=SUBNETS)
     world, admin, server, guest = team.world, team.admin, team.server, team.guest
     ignore_limits(monkeypatch, guest)

@@ -14,7 +14,7 @@ from tests.mesh.worlds import formed_mesh
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name_length", [6, 63])
-def test_a_static_client_that_does_not_fit_the_annex_is_refused_and_the_others_stay(name_length: int) -> None:
+def test_a_device_that_does_not_fit_the_annex_is_refused_and_the_others_stay(name_length: int) -> None:
     world = formed_mesh(2)
     peer, other = world.hosts
     added, refusals = 0, set[str]()

@@ -1,7 +1,7 @@
-"""Indexes the limits that admins have signed (`smeg/model/settings/limits.py`), and finds the one of each node.
+"""Indexes the restrictions that admins have signed (`smeg/model/settings/restrictions.py`), and finds each node's.
 
-A *limit* ends a membership at a set time, or revokes permissions of its certificate. Its *holder* is either one node's
-membership, or an invitation, whose limit applies to the users that have none of their own.
+A *restriction* ends a membership at a set time, or revokes permissions of its certificate. Its *holder* is either one
+node's membership, or an invitation, whose restriction applies to the users that have none of their own.
 """
 
 from __future__ import annotations
@@ -13,33 +13,33 @@ from immutables import Map
 from smeg.crdt.chain import Chain
 from smeg.crdt.replica import Replica
 from smeg.documents.keys import NodeKey
-from smeg.documents.limits import UNLIMITED, Limit
 from smeg.documents.records import CertifiedNode
 from smeg.documents.removes import AdminDocument, SettingPart
-from smeg.model.settings.limits import Holder, holder_in, merged_limit
+from smeg.documents.restrictions import NO_RESTRICTION, Restriction
 from smeg.model.settings.merged_state import merged_state_of
+from smeg.model.settings.restrictions import Holder, holder_in, merged_restriction
 
 _StorageKey = NodeKey
 
 
-class MemberLimits:
-    """The merged limit of each holder, and the documents from which it follows. Updates are incremental."""
+class MemberRestrictions:
+    """The merged restriction of each holder, and the documents from which it follows. Updates are incremental."""
 
     def __init__(self, replica: Replica, chain: Chain) -> None:
         self._replica = replica
         self._chain = chain
         self._holders: Map[_StorageKey, Holder] = Map()
         self._documents: Map[Holder, tuple[AdminDocument, ...]] = Map()
-        self._limits: Map[Holder, Limit] = Map()
+        self._restrictions: Map[Holder, Restriction] = Map()
 
-    def copy_from(self, other: MemberLimits) -> None:
+    def copy_from(self, other: MemberRestrictions) -> None:
         """Start from the state of another object: see `DocumentStore.fork`."""
         self._holders = other._holders
         self._documents = other._documents
-        self._limits = other._limits
+        self._restrictions = other._restrictions
 
     def update(self, changed: Iterable[_StorageKey]) -> set[NodeKey]:
-        """Process the documents under these storage keys. Returns the nodes whose limits may have changed."""
+        """Process the documents under these storage keys. Returns the nodes whose restrictions may have changed."""
         holders: set[Holder] = set()
         for key in changed:
             holder = self._reindex(key)
@@ -53,7 +53,7 @@ class MemberLimits:
         return affected
 
     def _reindex(self, key: _StorageKey) -> Holder | None:
-        """Index the document under `key`, or its absence. Returns the holder of the limit, if it belongs to one."""
+        """Index the document under `key`, or its absence. If it is part of a restriction, returns the holder."""
         document = self._replica.admin_documents.get(key)
         holder = holder_in(document.setting) if isinstance(document, SettingPart) else self._holders.get(key)
         if holder is None:
@@ -69,27 +69,27 @@ class MemberLimits:
         if documents:
             merged_state = merged_state_of(holder.setting, documents)
             self._documents = self._documents.set(holder, documents)
-            self._limits = self._limits.set(holder, merged_limit(merged_state))
+            self._restrictions = self._restrictions.set(holder, merged_restriction(merged_state))
         else:
             self._documents = self._documents.delete(holder)
-            self._limits = self._limits.delete(holder)
+            self._restrictions = self._restrictions.delete(holder)
         return holder
 
-    def of(self, certified: CertifiedNode) -> Limit:
-        """The node's own limit, or else that of its invitation."""
-        if self._limits:
-            limit = self._limits.get(self._holder_for(certified))
-            if limit is not None:
-                return limit
+    def of(self, certified: CertifiedNode) -> Restriction:
+        """The node's own restriction, or else that of its invitation."""
+        if self._restrictions:
+            restriction = self._restrictions.get(self._holder_for(certified))
+            if restriction is not None:
+                return restriction
 
         # A token can reach a peer before the setting does, so the invitation repeats the end.
         invite = self._chain.invitation(certified.joined_with)
         if invite is None or invite.ends is None:
-            return UNLIMITED
-        return Limit(ends=invite.ends, since=invite.serial)
+            return NO_RESTRICTION
+        return Restriction(ends=invite.ends, since=invite.serial)
 
     def proof(self, certified: CertifiedNode) -> list[bytes]:
-        """The raw documents of a node's limit, after the certificates of their admins."""
+        """The raw documents of a node's restriction, after the certificates of their admins."""
         documents = self._documents.get(self._holder_for(certified), ())
         proof: list[bytes] = []
         for document in sorted(documents, key=lambda each: each.node):
@@ -98,4 +98,4 @@ class MemberLimits:
 
     def _holder_for(self, certified: CertifiedNode) -> Holder:
         own = Holder.of(certified)
-        return own if own in self._limits else Holder(own.invite)
+        return own if own in self._restrictions else Holder(own.invite)

@@ -1,0 +1,74 @@
+"""Validates the spare peer of a new device, and lists the devices whose spare a peer is.
+
+A device fails over to its spare peer when its primary peer is down.
+The spare peer cannot be *hidden* (ephemeral and offline), or in *quarantine* (its invitation token was overused)."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+
+from actors.mesh.context import MeshContext
+from actors.mesh.lookup import find_member, member_at
+from smeg.commands.devices import BackupPeer
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.documents.records import Member
+from smeg.errors import LocalError
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.device_list import Device, spare_peer_of
+from smeg.model.membership.members import Members
+from smeg.util.replacing import replace
+
+MAX_DEVICES_PER_SPARE = 500
+
+
+def devices_with_spare(spare: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, Device]]) -> list[Device]:
+    """All devices with this spare peer, in round-robin order by primary peer. The spare peer serves only the
+    first `MAX_DEVICES_PER_SPARE`, and this order keeps one peer from crowding out the others."""
+    counts = Counter[NodeKey | None]()
+    ranked = []
+    for _, device in devices:
+        if spare_peer_of(device, members) == spare:
+            counts[device.primary_peer] += 1
+            ranked.append((counts[device.primary_peer], device))
+    return [device for _, device in sorted(ranked, key=lambda each: each[0])]
+
+
+def with_spare_peer(
+    context: MeshContext, details: DeviceDetails, name: str | None, renewed: Device | None = None
+) -> DeviceDetails:
+    """Set the spare peer by name. `renewed` is the device whose configuration is reissued. Raises `LocalError`."""
+    if not name:
+        return details
+    spare = find_spare_peer(context, name, renewed)
+    return replace(details, spare=spare.key, spare_wireguard=spare.certified.wireguard)
+
+
+def find_spare_peer(context: MeshContext, name: str, renewed: Device | None) -> Member:
+    """The peer of this name, if it can back up one more device, not counting `renewed`. Raises `LocalError`."""
+    directory = context.directory
+    spare = member_at(context, name) or find_member(directory, name)
+    renewed_key = renewed.wireguard if renewed is not None else None
+    devices = [(peer, device) for peer, device in context.facts.devices.values() if device.wireguard != renewed_key]
+    if spare.key == directory.own:
+        reason = "it is the device's first peer"
+    elif spare.key not in directory.members:
+        reason = "it is hidden or in quarantine"
+    elif spare.role is not Role.PEER or not spare.record.wireguard:
+        reason = "it is a client, so devices cannot connect to it"
+    elif len(devices_with_spare(spare.key, directory.members, devices)) >= MAX_DEVICES_PER_SPARE:
+        reason = f"it is the spare of {MAX_DEVICES_PER_SPARE} devices already"
+    else:
+        return spare
+    hint = "name another peer: `smeg-cli members --wide` lists them"
+    raise LocalError("bad-spare", f"{spare.record.name} cannot be the spare: {reason}", hint)
+
+
+def describe_spare_peer(spare: Member) -> BackupPeer:
+    return {
+        "name": spare.record.name,
+        "wireguard": wireguard_text(spare.certified.wireguard),
+        "endpoints": [str(endpoint) for endpoint in spare.record.wireguard],
+        "address": str(spare.address),
+    }
