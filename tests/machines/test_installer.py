@@ -18,7 +18,7 @@ from tests.machines.packages import install_tar, unpack_tar
 from tests.machines.trees import BARE
 from tests.machines.user import ANYBODY, form_mesh, install, wait_until_all_reach_each_other
 from tests.machines.watching import files_left, no_ping_lost
-from tests.released.kept import NEWEST, VERSIONS
+from tests.released.kept import VERSIONS
 from tests.released.programs import commit_of
 
 INSTALLED = "/opt/smegmesh/install"
@@ -136,11 +136,12 @@ def test_a_version_that_does_not_start_is_undone_at_once(members: list[Machine])
     one.run(NO_TIMER)
 
 
-def test_the_last_release_is_upgraded_without_loss_and_can_come_back(bed: Bed) -> None:
+def test_an_installation_without_a_manifest_is_upgraded_without_loss_and_can_come_back(bed: Bed) -> None:
+    """Release 4 is unsupported, but has to be upgraded straight to this version. Its daemon is root."""
     one, two = bed.boot("one", "two", packages=packages.BUILD_PACKAGES)
     before = one.changed_files()
     one.write("/etc/smegmesh/node.yaml", "hostsFile: /etc/hosts\nstateDir: /srv/mesh state\n")
-    packages.make_install(one, commit_of(NEWEST))
+    packages.make_install(one, commit_of(4))
     install_tar(two)
     form_mesh(two, one)
     assert Manifest.parse(check(one)).order < Manifest.parse(check(two)).order
@@ -153,7 +154,7 @@ def test_the_last_release_is_upgraded_without_loss_and_can_come_back(bed: Bed) -
     wait_until_all_reach_each_other(one, two)
     one.run("touch /var/lib/smegmesh/node.yaml; chown -R smeg-node /var/lib/smegmesh")
     one.run(f"kill -KILL $({DAEMON}); systemctl start smeg-go-back; test ! -e /var/lib/smegmesh/node.yaml")
-    assert VERSIONS[NEWEST] in one.run("smeg-cli --version")
+    assert VERSIONS[4] in one.run("smeg-cli --version")
     wait_until_all_reach_each_other(one, two)
     one.eventually("smeg-cli status")
     one.run("sh -s uninstall", stdin=installer_text().encode())
