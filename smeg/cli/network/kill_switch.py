@@ -29,6 +29,7 @@ from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
 from smeg.model.routes.exit_choice import ANY_EXIT_USE, ExitOverride
 from smeg.util.replacing import replace
+from smeg.util.text_decoding import UNDECODED
 
 _STEP_SECONDS = 4 * TIMEOUT_SECONDS  # A step may run `nft` several times.
 
@@ -43,7 +44,8 @@ def change_kill_switch(step: KillSwitchStep, state_folder: Path, config_text: st
     """Returns whether the step has lifted or rearmed the kill switch. Only `rearm` and `restore-routing` need the
     configuration. Raises `LocalError`."""
     command = [str(executable_path()), f"--kill-switch={step}", f"--state-dir={state_folder}"]
-    result = run(command, config_text, _STEP_SECONDS)
+    # A valid configuration has bytes that are not UTF-8 only in its comments.
+    result = run(command, UNDECODED.sub("?", config_text), _STEP_SECONDS)
     if not result.worked:
         raise LocalError("internal", f"smeg-node could not change the kill switch: {result.error}", "try again")
     answer = json.loads(result.output)
