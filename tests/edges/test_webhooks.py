@@ -103,7 +103,7 @@ def test_a_service_that_refuses_text_finds_its_field_in_the_json(serve, service)
         (b"HTTP/1.0 404 no /hush\n\nno /hush", "HOST answered 404 Not Found"),
         (b"HTTP/1.1 307 Moved\r\nLocation: /hush/\r\n\r\n", "HOST answered 307 Temporary Redirect"),
         (b"HTTP/1.1 599 hush\r\n\r\n", "HOST answered 599"),
-        (b"POST /hush HTTP/1.1\r\n\r\n", "no answer from HOST: its response is not HTTP"),
+        (b"POST /hush HTTP/1.1\r\n\r\n", "no answer from HOST: its response is not HTTP, or has malformed headers"),
         (b"", "no answer from HOST: it closed the connection"),
         (b"HTTP/1.1 200 OK\r\n" + b"X: hush\r\n" * 9000, "no answer from HOST: its response has too many headers"),
     ],

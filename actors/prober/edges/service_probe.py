@@ -103,7 +103,7 @@ class ServiceProbe:
             status = request.read_response(lambda: self._receive(sock) or b"\r\n").status_code
         except HttpError:
             if self._received_bytes:
-                self.fault = self._describe("got an answer without an HTTP status")
+                self.fault = self._describe("got no valid HTTP status and headers")
             else:
                 self.fault = self._describe("got no answer before the connection was closed")
             return

@@ -56,7 +56,7 @@ class HttpRequest:
                     self._parser.receive_data(data)
         except h11.RemoteProtocolError as error:
             is_too_long = error.error_status_hint == HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE
-            fault = "has too many headers" if is_too_long else "is not HTTP"
+            fault = "has too many headers" if is_too_long else "is not HTTP, or has malformed headers"
             raise HttpError(f"its response {fault}") from None
         return event
 
