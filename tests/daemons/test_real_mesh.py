@@ -42,6 +42,11 @@ def has_only_direct_paths(node: Node) -> bool:
     return {row["path"] for row in node.members(MESH).values()} == {"self", "direct"}
 
 
+def pings_all_by_udp(node: Node, addresses) -> bool:
+    is_answered = all(map(node.pings, addresses))
+    return is_answered and "127.0.0.1" not in node.host.run(["wg", "show", "all", "endpoints"]).stdout
+
+
 def test_each_member_reaches_every_other_one_by_the_tunnels_of_its_plan(nodes: list[Node]) -> None:
     addresses = {node.name: node.address(MESH) for node in nodes}
     all_at_once(
@@ -54,6 +59,9 @@ def test_each_member_reaches_every_other_one_by_the_tunnels_of_its_plan(nodes: l
     assert [endpoint[:6] for endpoint in members["n3"]["endpoints"]] == ["10.77."]
     hosts = {str(node.host.address(family)) for node in nodes for family in (4, 6)}
     wait_for("all tunnels are direct", lambda: all(map(has_only_direct_paths, nodes)), 20)
+    # After a spell on TCP, a responder's WireGuard keeps the local endpoint until a packet arrives by UDP.
+    for node in nodes:
+        wait_for(f"{node.name} uses only UDP", partial(pings_all_by_udp, node, addresses.values()), 20)
     for node in nodes:
         plan = node.call("plan", mesh=MESH)
         peers = showconf(node.host.run(["wg", "showconf", plan["interface"]]).stdout)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import configparser
 import io
 import os
 import re
@@ -120,8 +121,14 @@ def source(commit: str | None = COMMIT) -> bytes:
 def wheels(release: int, commit: str | None = COMMIT) -> Path:
     """A folder with all that pip needs to install smegmesh on this release, for `PIP_FIND_LINKS`."""
     with tarfile.open(fileobj=io.BytesIO(source(commit))) as tar:
-        locks = [tar.extractfile(f"{LOCKS}/{name}").read() for name in ("build-requirements.txt", "requirements.txt")]
-    return _wheels(release, b"".join(locks).decode())
+        locks = [f"{LOCKS}/{name}" for name in ("build-requirements.txt", "requirements.txt")]
+        if locks[0] in tar.getnames():
+            return _wheels(release, b"".join(tar.extractfile(each).read() for each in locks).decode())
+        # A release without locks takes the newest packages.
+        metadata = configparser.ConfigParser()
+        metadata.read_string(tar.extractfile("setup.cfg").read().decode())
+    needed = ["setuptools", "wheel", metadata["options"]["install_requires"], metadata["options.extras_require"]["api"]]
+    return _wheels(release, "\n".join(needed))
 
 
 def locked_wheels(release: int) -> Path:

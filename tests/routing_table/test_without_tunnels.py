@@ -5,8 +5,8 @@ from __future__ import annotations
 from smeg.documents.addresses import overlay_prefix
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.settings.enforced_rules import LABEL, encode_report
+from tests.routing_table.offering_gate import GATE, MAY, USER, check, notes, reached, working
 from tests.routing_table.routed_meshes import BRIDGE, Daemon, Meshes, annex
-from tests.routing_table.test_own_offers import GATE, MAY, USER, check, notes, reached, working
 
 
 def report(world: Meshes, daemon: Daemon, mesh: str, has_tunnels: bool) -> None:

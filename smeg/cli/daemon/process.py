@@ -19,7 +19,8 @@ from smeg.edges.control_socket.control_group import API_GROUP, VIEWERS, lacks_de
 from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.netstack.building import build_if_missing
 from smeg.edges.system.accounts import make_group
-from smeg.edges.system.service import Background, Service
+from smeg.edges.system.commands import CommandResult, run
+from smeg.edges.system.service import Background, Service, executable_path
 from smeg.edges.system.service import service as service_manager
 from smeg.edges.system.systemctl import REPORT_AFTER
 from smeg.edges.system.userspace_mode import has_own_daemon
@@ -31,6 +32,8 @@ NO_AUTOSTART_HINT = "smeg-node will not start at boot on this machine: run this 
 _IDLE_TIMEOUT_SECONDS = 30.0
 """How long a starting daemon may be idle in total. Time in which it uses or awaits the CPU or disk does not count."""
 _START_TIMEOUT_SECONDS = 300.0
+
+_CLEAN_UP_SECONDS = 60.0
 
 
 def daemon_answers(settings: CliSettings) -> bool:
@@ -160,3 +163,8 @@ def _await_daemon(ask: Ask, manager: Service) -> None:
 
     message = f"smeg-node did not answer within {waited:.0f} s"
     raise LocalError("start-failed", message, f"see `{manager.log_hint}`")
+
+
+def clean_up_host() -> CommandResult:
+    """Remove the interfaces that a killed daemon has left. The holder of their nftables tables then ends, too."""
+    return run([str(executable_path()), "--clean-up"], timeout=_CLEAN_UP_SECONDS)

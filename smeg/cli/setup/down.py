@@ -15,7 +15,7 @@ from pathlib import Path
 
 import click
 
-from smeg.cli.daemon.process import node_service, require_root
+from smeg.cli.daemon.process import clean_up_host, node_service, require_root
 from smeg.cli.network.kill_switch import change_kill_switch, is_kill_switch_on
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
@@ -29,19 +29,17 @@ from smeg.edges.disk.files import ensure_private_folder, store_errors, sync_fold
 from smeg.edges.disk.lock import LOCK_FILE, is_locked
 from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved
 from smeg.edges.exit_setting import with_exit_override
-from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import DOWN, MARKERS, SOCKET, is_daemon_of_machine, is_down
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses, mesh_interfaces
 from smeg.edges.system.listeners import listener_at
 from smeg.edges.system.processes import arguments_of, path_option, ssh_login
-from smeg.edges.system.service import NAME, executable_path
+from smeg.edges.system.service import NAME
 from smeg.edges.system.userspace_mode import has_own_daemon
 from smeg.edges.system.writable import can_write
 from smeg.edges.underlay.http_proxy import proxy_variables
 from smeg.errors import LocalError, suppress_codes
 
-_CLEAN_UP_SECONDS = 60.0
 _MARKER_TEXT = b"`smeg-cli down` has written this file. smeg-node does not run until `smeg-cli up` removes it.\n"
 
 
@@ -257,8 +255,7 @@ def _stop_daemon(meshes: list[MeshRow]) -> None:
         return mesh_interfaces() & {mesh["interface"] for mesh in meshes}
 
     if remaining_interfaces():
-        # A daemon that was killed leaves its interfaces behind.
-        error = run([str(executable_path()), "--clean-up"], timeout=_CLEAN_UP_SECONDS).error
+        error = clean_up_host().error
         if names := sorted(remaining_interfaces()):
             message = f"smeg-node is stopped, but {', '.join(names)} can still carry traffic"
             hint = "run `smeg-node --clean-up`, and then this command again"
