@@ -162,7 +162,7 @@ def test_a_bridge_opens_its_packet_filter_after_each_reload_and_no_rule_stays_at
     assert own_rules() == []
 
     ring.power_off("ne")
-    wait_for("a knows that no path is left", lambda: "no member" in problem_of_path(ring, end), SETTLES)
+    wait_for("a names the offline bridge", lambda: "ne advertises" in problem_of_path(ring, end), SETTLES)
     ring.reached("a", "se", SOON)
 
 
