@@ -10,7 +10,6 @@ import socket
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from http import HTTPStatus
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -21,6 +20,7 @@ Receive = Callable[[], bytes]
 """Returns the next bytes, or none at the end of the stream."""
 MAX_HEAD_BYTES = 64 * 1024
 _CHUNK_BYTES = 4096
+_HEADERS_TOO_LARGE = 431
 
 
 class HttpError(OSError):
@@ -55,7 +55,7 @@ class HttpRequest:
                         raise HttpError("it closed the connection")
                     self._parser.receive_data(data)
         except h11.RemoteProtocolError as error:
-            is_too_long = error.error_status_hint == HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE
+            is_too_long = error.error_status_hint == _HEADERS_TOO_LARGE
             fault = "has too many headers" if is_too_long else "is not HTTP, or has malformed headers"
             raise HttpError(f"its response {fault}") from None
         return event
