@@ -42,6 +42,7 @@ table inet watch {{
     iifname eth0 ip daddr {WEB_4} counter name seen
     iifname eth0 udp dport 53 counter name seen
     meta l4proto udp accept
+    tcp flags & rst == rst accept comment "answers the retransmissions of an earlier test's connections"
     iifname eth0 ip6 daddr {WEB} counter name without_udp
     iifname eth0 ip daddr {WEB_4} counter name without_udp
   }}
