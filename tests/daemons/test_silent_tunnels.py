@@ -40,6 +40,11 @@ def nodes():
         yield made
 
 
+def is_direct_to_all(node, nodes):
+    is_answered = all(node.pings(other.address(MESH)) for other in nodes if other is not node)
+    return is_answered and {row["path"] for row in node.members(MESH).values()} == {"self", "direct"}
+
+
 @pytest.mark.parametrize(
     ("hook", "field", "cause"),
     [
@@ -50,7 +55,8 @@ def nodes():
 def test_why_names_the_direction_in_which_a_firewall_drops_packets(nodes, hook, field, cause):
     asker, server, _ = nodes
     address = server.address(MESH)
-    wait_for("the tunnel works", lambda: asker.pings(address), 30)
+    # Before another peer has answered by UDP, a silent tunnel would rightly fall back to TCP instead.
+    wait_for("all tunnels are direct", lambda: all(is_direct_to_all(node, nodes) for node in nodes), 30)
     for header, family in (("ip", 4), ("ip6", 6)):
         server.host.run(["nft", DROP.format(hook, f"{header} {field} {asker.host.address(family)}")])
     wait_for("a third peer relays", lambda: asker.pings(address) and "relay" in asker.members(MESH)["server"], 60)
