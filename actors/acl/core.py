@@ -308,6 +308,11 @@ class Rules(Scheduled):
             yield from mesh.allowed_tunnels()
             return
 
+        if not mesh.has_tunnels and not mesh.needs_nftables:
+            # There is nothing to filter, and members take a newcomer that answers late for unreachable.
+            mesh.has_tunnels = True
+            yield from mesh.allowed_tunnels()
+
         former = mesh.former_interface
         inputs = interface, former, version, allowed, self._gossip_port, access.networks, access.senders
         if (inputs, guests, mesh.needs_nftables) == mesh.last_sent:
