@@ -99,6 +99,7 @@ def test_tunnels_that_wait_for_a_table_are_reported_until_it_is_loaded(versions,
 def test_the_tunnels_of_a_mesh_without_rules_do_not_wait_for_a_hanging_nft(versions) -> None:
     node = Node(versions, awaits_firewall=True)
     node.learn(0)
+    assert node.has_tunnels
     node.wait(LOAD_SECONDS)
     assert (node.codes, node.has_tunnels) == ([], True)
 
