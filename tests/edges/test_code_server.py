@@ -184,7 +184,7 @@ def test_root_serves_codes_without_capabilities(launcher: list[str], user: str) 
 def test_nothing_is_served_after_a_failed_privilege_drop(call: str) -> None:
     script = f"""
 import os
-from smeg.edges.control_socket import code_server
+from smeg.client.codes import code_server
 def refuse(*arguments):
     raise PermissionError(1, "refused")
 os.{call} = refuse

@@ -199,7 +199,10 @@ def _subscribe(protocol: int, groups: int) -> socket.socket:
 
 
 def _wait_for_change(subscriptions: list[socket.socket], lifts: _LiftRequests) -> None:
-    select.select([lifts.fileno(), *(sock.fileno() for sock in subscriptions)], [], [])
+    poller = select.poll()
+    for descriptor in (lifts.fileno(), *(sock.fileno() for sock in subscriptions)):
+        poller.register(descriptor, select.POLLIN)
+    poller.poll()
     for sock in subscriptions:
         with suppress(OSError):  # The queue is empty, or has overflowed.
             while sock.recv(1):
