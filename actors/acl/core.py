@@ -115,7 +115,7 @@ class _Mesh(Struct):
     next_guest_at: float | None = None
     """When the next `LATE_RULES_SECONDS` end."""
     allowed_guests: frozenset[IPv6Address] | None = None
-    """Those of the last table that was loaded."""
+    """The guests of the last loaded table."""
     is_outdated: bool = True
     paused_until: float = 0.0
     last_sent: tuple[object, ...] = ()

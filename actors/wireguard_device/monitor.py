@@ -463,7 +463,7 @@ class TunnelMonitor:
             interface.send_keepalives(drift.stuck_on_closed_tcp(view, closed, stats, interface.planned))
 
     def _decrypted_by_relays(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
-        """Those that are clients of a relay without `NET_RAW`."""
+        """The clients of relays without `NET_RAW`."""
         return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).relays_decrypt, keys))
 
     def _diagnoses(self) -> Mapping[NodeKey, Diagnosis]:

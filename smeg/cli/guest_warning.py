@@ -15,5 +15,5 @@ def warn_of_tunnels_lost_to_guest(settings: CliSettings, mesh: str, tags: Collec
     if GUEST not in tags:
         return
     for row in settings.ask(RULES({"mesh": mesh}))["members"]:
-        if row.get("needs_nftables") and row.get("has_tunnels"):
+        if row["needs_nftables"] and row["has_tunnels"]:
             report("warning", f"{row['name']} will have no tunnels while the mesh has a guest: {row['problem']}")

@@ -124,11 +124,7 @@ class Trace(DnsName, PathFields):
     """The networks that this host routes, but whose machines reach the mesh only after `share --both-ways`."""
 
 
-def _complete_trace(trace: Trace) -> None:
-    trace.setdefault("excluded_lans", [])  # Released daemons omit an empty list.
-
-
 WHY = Command(
     "why", TraceRequest, Trace, "The hops of a packet to a destination, and the reason for each hop.",
-    actor="control", access="viewers", requires=("members",), http=Http("GET /why"), complete=_complete_trace,
+    actor="control", access="viewers", requires=("members",), http=Http("GET /why"),
 )  # fmt: skip

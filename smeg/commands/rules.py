@@ -21,9 +21,9 @@ class EnforcingMember(NodeName):
     """Whether the member enforces the newest rules: `enforced`, `not yet`, `off` or `cannot`."""
     version: int
     problem: str
-    has_tunnels: NotRequired[bool]
+    has_tunnels: bool
     """False if the member has no tunnels because of its `problem`."""
-    needs_nftables: NotRequired[bool]
+    needs_nftables: bool
     """Whether the member lacks nftables, and so has no tunnels while the mesh has rules or guests."""
 
 

@@ -62,7 +62,7 @@ class DevicePool:
             return None
 
         full = first_few(f"{peer['name']} has {peer['devices']} of {peer['capacity']}" for peer in nearly_full)
-        hint = f"add or upgrade a peer; meanwhile, refused people's devices are removed {KEPT_DAYS} days after expiry"
+        hint = f"add a peer; meanwhile, refused people's devices are removed {KEPT_DAYS} days after expiry"
         return Problem("little-room", f"room for devices is running low: {full}", hint)
 
     def _lacks_exit(self, peer: PoolPeer) -> bool:

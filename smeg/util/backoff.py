@@ -42,7 +42,7 @@ class Backoff:
 
     @property
     def next_wait(self) -> float:
-        """What `failed` would return, without jitter and reset."""
+        """The next result of `failed`, without jitter and reset."""
         return exponential_wait(self._first, self._longest, self._failures_in_a_row)
 
     def failed(self, now: float) -> float:

@@ -52,6 +52,7 @@ from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.wire.payloads import PayloadKind, pack
 from tests.helpers.builders import secret
+from tests.helpers.eviction_annexes import signed_body
 from tests.helpers.odd_values import ODD_VALUES, variants
 
 MESH = "demo"
@@ -182,7 +183,7 @@ class MeshWithLiar(World):
             device_sightings.LABEL: device_sightings.body(
                 {phone: device_sightings.HandshakeReport(1, WALL_START, True)}
             ),
-            device_evictions.LABEL: device_evictions.signed_body(self.mesh, admin, self.admin_seed, [bytes(range(32))]),
+            device_evictions.LABEL: signed_body(self.mesh, admin, self.admin_seed, [bytes(range(32))]),
             enforced_rules.LABEL: orjson.dumps({"version": 0, "problem": "nft is not installed"}),
             exit_chains.LABEL: exit_chains.body(exit_chains.ExitChain((node_id(self.victim.key),), True)),
             ipv4.LABEL: ipv4.encode_number(7),

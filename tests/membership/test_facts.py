@@ -18,6 +18,7 @@ from smeg.model.devices import device_list, evictions
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.mesh_facts import MeshFacts
 from tests.helpers.builders import VERIFIER, WALL, MadeMesh
+from tests.helpers.eviction_annexes import signed_body
 
 MESH = MadeMesh("facts")
 OWN, PEER = MESH.founder("own"), MESH.founder("peer")
@@ -89,7 +90,7 @@ def test_an_evicted_device_is_no_device_but_its_listing_is_known(form: str) -> N
     if form == "setting":
         node.learn(*seal_setting(MESH.id, evictions.setting_name(key), 1, b"x", MESH.admin, MESH.admin_seed, WALL))
     else:
-        body = evictions.signed_body(MESH.id, VERIFIER.read(MESH.admin.raw), MESH.admin_seed, [key])
+        body = signed_body(MESH.id, VERIFIER.read(MESH.admin.raw), MESH.admin_seed, [key])
         node.learn(OWN.annex(evictions.LABEL, 2, body))
     assert (node.facts.devices, node.facts.listings, node.facts.evicted_devices) == ({}, {}, {key})
     assert node.facts.listings_with_evicted == {key: [(PEER.key, PHONE)]}

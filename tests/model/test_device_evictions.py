@@ -18,12 +18,13 @@ from smeg.errors import LocalError
 from smeg.model.devices.device_list import LABEL as DEVICES
 from smeg.model.devices.device_list import Device, body
 from smeg.model.devices.device_names import find_device
-from smeg.model.devices.evictions import LABEL, MAX_EVICTED, NOBODY, evicted_by_annexes, read_evictions, signed_body
+from smeg.model.devices.evictions import LABEL, MAX_EVICTED, NOBODY, evicted_by_annexes, read_evictions
 from smeg.model.membership.members import Members
 from smeg.util.replacing import replace
 from tests.daemons.simulated import world
 from tests.dns.named_meshes import HOME, alias, members
 from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, secret
+from tests.helpers.eviction_annexes import signed_body
 from tests.helpers.mesh_facts import facts_of
 from tests.routing_table.routed_meshes import annex
 

@@ -40,7 +40,7 @@ _NFTABLES_GROUP = 1 << 6
 _NFT_MSG_GETTABLE = 10 << 8 | 1
 _NFT_MSG_GETCHAIN = 10 << 8 | 4
 _DUMP_INET = struct.pack("=HIIB3x", 0x301, 0, 0, 1)
-"""What follows the length and the type of a request: NLM_F_REQUEST | NLM_F_DUMP, and the family `inet`."""
+"""The rest of a request after its length and type: NLM_F_REQUEST | NLM_F_DUMP, and the family `inet`."""
 _NLMSG_ERROR, _NLMSG_DONE = 2, 3
 _NLM_F_DUMP_INTR = 0x10
 _NFTA_TABLE_NAME, _NFTA_CHAIN_NAME, _NFTA_TABLE_HANDLE = 1, 3, 4

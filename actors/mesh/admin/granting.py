@@ -116,7 +116,7 @@ def _changed_restriction(context: MeshContext, member: Member, wanted: Grant, ar
 
 
 def _withdrawal(context: MeshContext, member: Member, restriction: Restriction, arguments: GrantRequest) -> Withdrawal:
-    """What a request takes from a member, if `restriction` is its new one."""
+    """The access that a request takes from a member, whose new restriction is given."""
     withdrawal = Withdrawal()
     if arguments.get("revoke"):
         prefixes = tuple(_requested_prefixes(arguments))

@@ -20,7 +20,7 @@ from smeg.model.settings import tags
 
 
 class Withdrawal(Struct, frozen=True):
-    """What a command takes from a member."""
+    """The access that a command takes from a member."""
 
     tags: frozenset[str] = frozenset()
     prefixes: tuple[IPv6Network, ...] = ()

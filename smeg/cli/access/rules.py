@@ -377,13 +377,13 @@ def status(settings: CliSettings, mesh: str) -> int:
 
 
 def _without_tunnels(result: RulesInForce) -> list[EnforcingMember]:
-    return [row for row in result["members"] if not row.get("has_tunnels", True)]
+    return [row for row in result["members"] if not row["has_tunnels"]]
 
 
 def _show_status(result: RulesInForce) -> None:
     cause = "guests" if result["text"] is None else "rules"
     for row in _without_tunnels(result):
-        because = f", because the mesh has {cause}" if row.get("needs_nftables") else ""
+        because = f", because the mesh has {cause}" if row["needs_nftables"] else ""
         print_labelled("problem", f"{row['name']} has no tunnels{because}: {row['problem']}", "red")
     if result["text"] is None:
         print_labelled("note", NO_RULES, "yellow")

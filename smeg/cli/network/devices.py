@@ -75,7 +75,7 @@ _FILE_OPTIONS = (
 
 
 class _FileValues(TypedDict):
-    """What click passes for MESH, NAME and `_FILE_OPTIONS`."""
+    """The values of MESH, NAME and `_FILE_OPTIONS`."""
 
     mesh: str
     name: str

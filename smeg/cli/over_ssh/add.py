@@ -45,7 +45,7 @@ _Results = dict[str, Mapping[str, object]]
 
 
 class _MemberOptions(TypedDict):
-    """What click passes for the options that describe the new members."""
+    """The values of the options that describe the new members."""
 
     name: str | None
     ipv4_address: str | None

@@ -1,6 +1,6 @@
 """Reads and writes `exit.json`: the runtime override (`smeg-cli exit`) of whether this host uses or is an exit node.
 
-`smeg.edges.exit_setting.py` decides what applies if the file is lost.
+`smeg/edges/exit_setting.py` decides what applies if the file is lost.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from smeg.model.storage.damage import Damage
 from smeg.util.replacing import replace
 
 KillSwitchStep = Literal["lift", "remove", "rearm", "restore-routing"]
-"""What `smeg-node --kill-switch` does for `smeg-cli` while no daemon runs."""
+"""A step that `smeg-node --kill-switch` takes for `smeg-cli` while no daemon runs."""
 _COMMENT = b"# exit.json: "
 _TABLE = re.compile(r"^table inet \S+ \{\n[^\0]*\}\s*\Z", re.MULTILINE)
 

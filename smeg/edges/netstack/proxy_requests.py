@@ -181,7 +181,7 @@ def _parse_http(head: bytes) -> ProxyRequest:
 
 
 def end_to_end(fields: Iterable[Field]) -> list[Field]:
-    """The headers that a proxy passes on."""
+    """The headers that a proxy forwards."""
     return [(name, value) for name, value in fields if not _is_hop_by_hop(name.lower())]
 
 

@@ -15,13 +15,12 @@ import re
 from collections.abc import Container, Iterable
 from functools import lru_cache
 
-import orjson
 from msgspec import Struct
 
 from smeg.documents.addresses import mesh_id
 from smeg.documents.annex_readers import reads_json
 from smeg.documents.certificates import AdminCertificate, read_certificate
-from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, base64, from_base64, sign, verify
+from smeg.documents.keys import KEY_BYTES, NodeKey, from_base64, verify
 from smeg.documents.removes import AdminDocument, SettingPart
 from smeg.documents.signing import parse
 from smeg.errors import RemoteError
@@ -69,14 +68,6 @@ def name_and_reason(value: bytes) -> tuple[str, str]:
 def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
     keys = (key_in_setting_name(each.setting) for each in admin_documents if isinstance(each, SettingPart))
     return frozenset(filter(None, keys))
-
-
-def signed_body(mesh: str, admin: AdminCertificate, signing_key: Secret, devices: Iterable[bytes]) -> bytes:
-    """The annex body with which 1.9.0 evicts the devices with these keys. Only tests of the reader sign one."""
-    keys = sorted(devices)
-    fields = {"admin": base64(admin.document.raw), "devices": [base64(key) for key in keys]}
-    signature = sign(signing_key, _bytes_to_sign(mesh, keys))
-    return orjson.dumps({**fields, "signature": base64(signature)})
 
 
 def evicted_by_annexes(

@@ -10,6 +10,7 @@ from actors.mesh.authority import Authority
 from smeg.documents.keys import wireguard_text
 from smeg.edges.disk.mesh_description import encode, parse
 from smeg.model.devices import evictions
+from tests.helpers.eviction_annexes import signed_body
 from tests.mesh.mesh_with_phone import KEY, MeshWithPhone, has_tunnel, knows
 from tests.mesh.worlds import DAY, refusal
 
@@ -20,7 +21,7 @@ def evict_by_annex(mesh, monkeypatch):
     """Evict the phone in the form that releases up to 1.3 have stored."""
 
     def sign_annex(context, key, reason):
-        body = evictions.signed_body(context.mesh, *context.authority.admin(), [key])
+        body = signed_body(context.mesh, *context.authority.admin(), [key])
         context.publisher.annexes.set(evictions.LABEL, body)
         return ()
 

@@ -47,7 +47,7 @@ def unsupported_members(view: MeshView, own: NodeKey, now: float) -> Iterator[Pr
 
 
 def unsupported_effect(rules: SignedRules) -> str:
-    """What such a member may get wrong. On it, `non-guests` matches nobody."""
+    """Describe the possible faults of such a member. On it, `non-guests` matches nobody."""
     if rules.uses_non_guests:
         return f"may refuse everybody, because the rules use {NON_GUESTS}, and may ignore expiries and evictions"
     return "may ignore rules, expiries and evictions"
