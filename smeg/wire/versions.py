@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-VERSION = 12
-"""The version that this release speaks. It is raised for every new payload kind on which others may rely.
+VERSION = 13
+"""The version that this release speaks. It is raised for everything new on which others may rely.
 
 Nodes drop unknown kinds, so a sender must not depend on a kind that the receiver's version lacks.
 """
@@ -20,3 +20,8 @@ def is_unsupported(protocol: int) -> bool:
     number until gossip replaces them, so two upgraded daemons would refuse each other.
     """
     return protocol < _VERSION_OF_1_9
+
+
+def runs_1_9(protocol: int) -> bool:
+    """Whether a record with this version of gossip is from 1.9.0, the one earlier version that is supported."""
+    return protocol == _VERSION_OF_1_9
