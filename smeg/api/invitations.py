@@ -19,7 +19,7 @@ from smeg.client.guests import ReachOptions, as_guest
 from smeg.client.inviting import CODE_SECONDS, create_token, fetch_tokens
 from smeg.client.join_codes import new_join_code
 from smeg.commands.declaration import Http
-from smeg.commands.invitations import AdmissionArguments, InviteRequest, Tokens
+from smeg.commands.invitations import AdmissionArguments, InviteRequest, NewToken, Tokens
 from smeg.commands.values import Changed, InMesh, ProblemRow
 
 router = APIRouter()
@@ -29,13 +29,22 @@ class InviteWithQrRequest(InviteRequest, QrOption, ReachOptions):
     """The options of a new token."""
 
 
-# The field that tokens and codes share for warnings about the end of a temporary membership.
-class EndWarnings(TypedDict):
+# The fields that tokens and codes share.
+class Terms(TypedDict):
+    ends: NotRequired[int]
+    """When the access of the new node ends, in seconds since 1970, unless it is permanent."""
     warnings: list[ProblemRow]
-    """With `lasts`: the members that do not enforce the expiry."""
+    """The row `guest-inherited` says what the new node has got from an owner who is a guest."""
 
 
-class Invite(Changed, QrField, EndWarnings):
+def _terms(created: NewToken) -> Terms:
+    terms = Terms(warnings=created["warnings"])
+    if "ends" in created:
+        terms["ends"] = created["ends"]
+    return terms
+
+
+class Invite(Changed, QrField, Terms):
     token: str
     """A secret: anyone who has it can join."""
 
@@ -50,15 +59,15 @@ def invite(daemon: Daemon, arguments: InviteWithQrRequest) -> Invite:
     with reach_in_force(daemon, arguments, options) as warnings:
         created = create_token(daemon.ask, arguments)
     token = created["token"]
-    warnings += created["warnings"]
-    return {"token": token, "warnings": warnings, "changed": True, **qr_field(arguments, token)}
+    created["warnings"] += warnings
+    return {"token": token, **_terms(created), "changed": True, **qr_field(arguments, token)}
 
 
 class CodeRequest(AdmissionArguments, ReachOptions):
     """The options of a new code."""
 
 
-class ShortCode(Changed, EndWarnings):
+class ShortCode(Changed, Terms):
     code: str
     """A secret, which works once, such as `7-amber-fox@203.0.113.7`. If this node is behind NAT, it has six words
     and the address of a peer."""
@@ -78,8 +87,9 @@ def make_code(daemon: Daemon, arguments: CodeRequest) -> ShortCode:
     with reach_in_force(daemon, admission, options) as warnings:
         code, created, note = new_join_code(daemon.ask, admission, daemon.socket)
     command = f"sudo smeg-cli up {code}"
-    warnings += created["warnings"]
-    return ShortCode(code=str(code), seconds=CODE_SECONDS, command=command, note=note, warnings=warnings, changed=True)
+    created["warnings"] += warnings
+    terms = _terms(created)
+    return {"code": str(code), "seconds": CODE_SECONDS, "command": command, "note": note, **terms, "changed": True}
 
 
 class ListTokensRequest(InMesh):

@@ -22,7 +22,8 @@ class WithOwner(TypedDict):
 
 class AdmissionArguments(InMesh, WithOwner):
     role: NotRequired[RoleName]
-    """With `client`, the new node can only be a client. Default: `peer`."""
+    """With `client`, the new node can only be a client. Default: `peer`, but `client` with `reach`, or if the `owner`
+    is a guest."""
     prefixes: NotRequired[Prefixes]
     """The subnets that the new node may share or advertise."""
     exit: NotRequired[bool]
@@ -35,7 +36,10 @@ class AdmissionArguments(InMesh, WithOwner):
     via: NotRequired[Annotated[list[str], Constraints(example=["mesh.example.org"])]]
     """Up to four names or addresses, with or without a port, at which any peer may admit the new node."""
     lasts: NotRequired[Lasts]
-    """How long the new node has access, counted from now. Default: permanently."""
+    """How long the new node has access, counted from now. Default: permanently, or until the latest expiry of an
+    `owner` who is a guest."""
+    never_expires: NotRequired[bool]
+    """Whether the access is permanent even if the `owner` is a guest."""
 
 
 class InviteRequest(AdmissionArguments):
@@ -51,7 +55,7 @@ class NewToken(Changed):
     id: str
     """The id that `list-tokens` shows. It is not secret."""
     ends: NotRequired[int]
-    """With `lasts`: when the access of the token's users ends, in seconds since 1970."""
+    """When the access of the token's users ends, in seconds since 1970, unless it is permanent."""
     warnings: list[ProblemRow]
     """The members that do not enforce the expiry, that no rules limit a guest or a temporary member, and that the new
     node is a guest because its owner is one."""
