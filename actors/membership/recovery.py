@@ -27,7 +27,7 @@ from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
 from smeg.model.membership.members import Members
-from smeg.model.settings import enforced_rules, name_merging, service_addresses, split_dns_options, tags
+from smeg.model.settings import enforced_rules, name_merging, reaches, service_addresses, split_dns_options, tags
 from smeg.model.settings.merged_state import merged_state_of
 from smeg.model.settings.restrictions import Holder
 from smeg.model.storage.manifest import Loss, Manifest, ManifestEntry, Topic
@@ -39,6 +39,7 @@ from smeg.wire.payloads import PayloadKind
 _TOPICS_OF_SETTINGS = {
     enforced_rules.SETTING: Topic.RULES,
     tags.PREFIX: Topic.TAGS,
+    reaches.PREFIX: Topic.TAGS,
     name_merging.SETTING: Topic.DNS,
     split_dns_options.SETTING: Topic.DNS,
     service_addresses.SETTING: Topic.DNS,

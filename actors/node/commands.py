@@ -58,6 +58,8 @@ class CommandContext(Struct, frozen=True):
 
     def to_mesh(self, kind: ActorKind = ActorKind.MESH, **extra_arguments: object) -> list[Message]:
         """Forward the request to an actor of its mesh. Raises `LocalError`."""
+        if self.request.arguments.get("reach"):  # It may name other meshes, which the actors of one mesh do not know.
+            extra_arguments["meshes"] = self.meshes.names()
         request = replace(self.request, arguments={**self.request.arguments, **extra_arguments})
         entry = self.meshes.find_running(request.arguments["mesh"])
         return self.supervisor.forward((kind, entry.stored.id), request, entry.interrupted)

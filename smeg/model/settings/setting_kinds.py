@@ -28,6 +28,7 @@ from smeg.model.devices.device_list import Device
 from smeg.model.settings import (
     enforced_rules,
     name_merging,
+    reaches,
     restrictions,
     service_addresses,
     setting_history,
@@ -166,6 +167,13 @@ KINDS = (
         conflict=_tags_conflict,
         event="tags-changed",
         history=setting_history.tag_lines,
+        importance=Importance.OTHER,
+    ),
+    SettingKind(
+        name=reaches.PREFIX,
+        merge=MergePolicy.ITEM_BY_ITEM,
+        conflict=None,
+        event="reach-changed",
         importance=Importance.OTHER,
     ),
     SettingKind(

@@ -20,6 +20,7 @@ from smeg.model.devices.evictions import evicted_by_settings
 from smeg.model.settings import enforced_rules, name_merging, restrictions, service_addresses, split_dns_options, tags
 from smeg.model.settings.dns_records import DnsRecords
 from smeg.model.settings.merged_state import MergedState, SettingsClock, merge_settings, merged_state_of
+from smeg.model.settings.reaches import ReachItem, reaches_in
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.model.storage.manifest import Loss
 from smeg.util.replacing import replace
@@ -95,6 +96,11 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     def tags_of(self, member: Member) -> frozenset[str]:
         may_have_tags = self.tag_documents or member.certified.joined_as_guest
         return tags.merged_tags(member, self.merged_states).tags if may_have_tags else tags.NONE
+
+    @cached_property
+    def reaches(self) -> Mapping[str, frozenset[ReachItem]]:
+        """By owner id, for the people whose reach is not empty."""
+        return reaches_in(self.merged_states)
 
     @cached_property
     def device_restrictions(self) -> Mapping[str, Restriction]:

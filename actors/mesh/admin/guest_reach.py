@@ -1,0 +1,84 @@
+"""Signs a person's *reach*: the destinations to which her guest machines may connect (`reaches.py` in the model)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from actors.mesh.context import MeshContext
+from actors.mesh.member_versions import require_upgraded_members
+from smeg.acl.reach import read_reach
+from smeg.acl.reach_binding import BoundReach, bind_reach
+from smeg.errors import LocalError, Problem
+from smeg.model.settings import reaches
+from smeg.model.settings.reaches import MAX_ITEMS, ReachItem
+
+
+class SignedReach(NamedTuple):
+    documents: tuple[bytes, ...]
+    """Empty if nothing has changed."""
+    warnings: list[Problem]
+    items: frozenset[ReachItem]
+    """Her whole reach after the change."""
+
+
+def check_reach(context: MeshContext, owner_id: str, texts: Sequence[str], meshes: Mapping[str, str]) -> BoundReach:
+    """The person's reach once a new machine or invitation has brought `texts`. Raises `LocalError`.
+
+    It replaces the reach of a person whose access has ended, who may be another person of that name. `meshes` is the
+    argument that the Node actor adds to each request with `reach`."""
+    kept = current_reach(context, owner_id) if _has_access(context, owner_id) else frozenset()
+    return widened(context, owner_id, kept, texts, meshes)
+
+
+def sign_reach(context: MeshContext, owner_id: str, texts: Sequence[str], meshes: Mapping[str, str]) -> SignedReach:
+    """Sign the result of `check_reach`. Raises `LocalError`."""
+    items, warnings = check_reach(context, owner_id, texts, meshes)
+    return SignedReach(sign_items(context, owner_id, items), warnings, items)
+
+
+def current_reach(context: MeshContext, owner_id: str) -> frozenset[ReachItem]:
+    return reaches.reach_of(context.directory.setting(reaches.setting_name(owner_id)))
+
+
+def widened(
+    context: MeshContext, owner_id: str, before: Iterable[ReachItem], texts: Sequence[str], meshes: Mapping[str, str]
+) -> BoundReach:
+    """`before` with the items for `texts`. One that is given again gets its present ids. Raises `LocalError`."""
+    context.authority.require_admin()
+    context.facts.settings.check_rules_known(context.directory.mesh_name)  # They define the groups.
+    if len(texts) > MAX_ITEMS:
+        raise _too_many(len(texts))
+    added, warnings = bind_reach(context.inventory, owner_id, [read_reach(each) for each in texts], meshes)
+    given = set(map(str, added))
+    items = added.union(each for each in before if str(each) not in given)
+    if len(items) > MAX_ITEMS:
+        raise _too_many(len(items))
+    if items - current_reach(context, owner_id):
+        require_upgraded_members(context.directory, "a guest's reach")
+    return BoundReach(items, warnings)
+
+
+def sign_items(context: MeshContext, owner_id: str, items: frozenset[ReachItem]) -> tuple[bytes, ...]:
+    """Sign a person's whole reach. An unchanged one is signed only to resolve a conflict."""
+    state = context.directory.setting(reaches.setting_name(owner_id))
+    if items == reaches.reach_of(state) and not reaches.overruled(state):
+        return ()
+    value = reaches.next_value(state, items)
+    return context.setting_signer.sign_change(state, lambda _: value).documents
+
+
+def _too_many(count: int) -> LocalError:
+    message = f"a reach can have {MAX_ITEMS} items, not {count}; each port of a destination is one"
+    return LocalError("bad-argument", message, "name a tag, a group or a range of ports instead")
+
+
+def _has_access(context: MeshContext, owner_id: str) -> bool:
+    """Whether the person has an unexpired machine or an open invitation."""
+    inventory = context.inventory
+    wall = context.wall()
+    for entry in inventory.machines:
+        is_hers = not entry.state.is_departed and owner_id in inventory.tags_of(entry)
+        if is_hers and not inventory.restriction_of(entry).has_ended(wall):
+            return True
+    return any(owner_id in token.tags for token in inventory.open_tokens(wall))

@@ -1,0 +1,84 @@
+"""Turns the destinations that an admin has typed into the items of a reach, by binding their names as rules do."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple
+
+import orjson
+
+from smeg.acl.absent_hosts import with_absent_hosts
+from smeg.acl.entities import as_network, known_entities
+from smeg.acl.reach import Reach
+from smeg.acl.services import format_services, read_service
+from smeg.acl.signed_rules import NO_RULES, CheckedRules, SignedRules, check, rules_of
+from smeg.acl.users import PREFIX as USER
+from smeg.acl.users import owner_ids
+from smeg.crdt.inventory import Inventory
+from smeg.documents.addresses import node_id, overlay_prefix
+from smeg.errors import LocalError, Problem
+from smeg.model.settings.reaches import ReachItem
+from smeg.util.replacing import replace
+
+_MESH = "mesh:"
+_SELF = f"{USER}self"
+_HINT = "nothing was changed; check --reach"
+
+
+class BoundReach(NamedTuple):
+    items: frozenset[ReachItem]
+    warnings: list[Problem]
+
+
+def bind_reach(inventory: Inventory, owner_id: str, wanted: Sequence[Reach], meshes: Mapping[str, str]) -> BoundReach:
+    """`meshes` has the names of this node's meshes by id. Raises `LocalError` for a name that means nothing."""
+    rules = rules_of(inventory.facts.settings.rules.setting)
+    groups = rules.rules.groups if rules.rules is not None else {}
+    names = dict.fromkeys(each.destination for each in wanted)
+
+    bound = {name: ReachItem(name) for name in names if name in groups}
+    bound |= {name: _other_mesh(name, inventory.facts.mesh, meshes) for name in names if name.startswith(_MESH)}
+    bound[_SELF] = ReachItem(f"tag:{owner_id}")
+
+    others = [name for name in names if name not in bound]
+    checked = _check_as_rule(inventory, others, rules)
+    if checked.mistakes:
+        raise LocalError("bad-rules", "\n".join(message for _, message in checked.mistakes), _HINT)
+    bound |= {name: _bound_like_rule(name, checked.signed) for name in others}
+
+    items = frozenset(replace(bound[each.destination], port=port) for each in wanted for port in _ports(each))
+    hint = "if that is a mistake, run `smeg-cli revoke --owner NAME --reach DEST`"
+    return BoundReach(items, [Problem("rules-warning", message, hint) for _, message in checked.warnings])
+
+
+def _check_as_rule(inventory: Inventory, names: Collection[str], in_force: SignedRules) -> CheckedRules:
+    """Check one rule that has all of these destinations."""
+    if not names:
+        return CheckedRules(NO_RULES, [])
+    text = orjson.dumps({"allow": [{"to": list(names)}]}).decode()  # JSON is YAML.
+    # A person stays whom the rules mean, but a machine is the one that has the name now.
+    current = SignedRules(None, {name: (id_,) for name, id_ in owner_ids(in_force.names).items()})
+    entities = with_absent_hosts(known_entities(inventory.facts), inventory, text, current)
+    former = map(node_id, (*inventory.nodes, *inventory.members.departed))
+    return check(text, entities, {}, current, former)
+
+
+def _bound_like_rule(name: str, signed: SignedRules) -> ReachItem:
+    ids = tuple(signed.names.get(name, ()))
+    if name.startswith(USER):
+        return ReachItem(f"tag:{ids[0]}")
+    return ReachItem(name, ids if as_network(name) is None else ())
+
+
+def _other_mesh(name: str, own: str, meshes: Mapping[str, str]) -> ReachItem:
+    wanted = name.removeprefix(_MESH)
+    found = [mesh for mesh, its_name in meshes.items() if wanted in (mesh, its_name) and mesh != own]
+    if len(found) != 1:
+        message = f"{name}: this node is in {'several such meshes' if found else 'no such other mesh'}"
+        raise LocalError("bad-rules", message, "give an id from `smeg-cli list-meshes`, or the prefix of that mesh")
+    return ReachItem(name, (str(overlay_prefix(found[0])),))
+
+
+def _ports(reach: Reach) -> list[str]:
+    """One spelling for each port, so that `22/tcp` and `ssh` are the same item."""
+    return [format_services(read_service(word)) for word in reach.ports] or [""]

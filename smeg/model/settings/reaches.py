@@ -1,0 +1,112 @@
+"""Derives each person's *reach*: the destinations and ports to which her guest machines may connect.
+
+Admins sign one setting for each owner id. Its value has the format of tags, and `tag_merging.py` merges it, so of
+concurrent changes a removal wins. An item is one *entry* of that set, `DESTINATION PORT -`. If its destination is bound
+to ids, it needs two: `DESTINATION PORT =` and `DESTINATION PORT = ID...`. Binding it to a new key leaves the first one
+alone, and so does not undo a concurrent removal.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+
+from msgspec import Struct
+
+from smeg.model.settings import owners
+from smeg.model.settings.merged_state import MergedState
+from smeg.model.settings.tag_merging import MergedTags, merge
+
+PREFIX = "reach:"
+MAX_ITEMS = 64
+"""The limit for one person."""
+_ALL_PORTS = "*"
+_UNBOUND = "-"
+_BOUND = "="
+
+
+class ReachItem(Struct, frozen=True, order=True):
+    destination: str
+    """As in the `to` of a signed rule, or `mesh:NAME`."""
+    ids: tuple[str, ...] = ()
+    """The machine or the prefixes for which `destination` stood when it was signed. Empty for other destinations."""
+    port: str = ""
+    """One word as in the `ports` of a rule. Empty for all traffic."""
+
+    def __str__(self) -> str:
+        """The item as `--reach` takes it."""
+        name = self.destination.replace(f"tag:{owners.NAMED}", "user:")
+        if not self.port:
+            return name
+        is_ipv6 = ":" in name and "/" in name
+        return f"[{name}]:{self.port}" if is_ipv6 else f"{name}:{self.port}"
+
+
+def setting_name(owner_id: str) -> str:
+    return PREFIX + owner_id
+
+
+def owner_in(setting: str) -> str | None:
+    """The inverse of `setting_name`. None for any other name."""
+    owner_id = setting.removeprefix(PREFIX)
+    return owner_id if setting.startswith(PREFIX) and owners.is_owner_id(owner_id) and owner_id.isprintable() else None
+
+
+def reaches_in(settings: Mapping[str, MergedState]) -> dict[str, frozenset[ReachItem]]:
+    """By owner id. A person whose reach is empty is left out."""
+    found = {}
+    for name, state in settings.items():
+        owner_id = owner_in(name)
+        if owner_id is not None and (items := reach_of(state)):
+            found[owner_id] = items
+    return found
+
+
+def reach_of(state: MergedState) -> frozenset[ReachItem]:
+    return state.derive(_merged_items)
+
+
+def overruled(state: MergedState) -> frozenset[ReachItem]:
+    """The items, without their ids, that one admin has granted while another concurrently revoked them."""
+    fields = (entry.split(" ") for entry in state.derive(_merged_entries).overruled)
+    return frozenset(_item(*each[:2]) for each in fields if len(each) > 2)
+
+
+def next_value(state: MergedState, items: Iterable[ReachItem]) -> bytes:
+    """The value of a version that changes the reach to these items."""
+    entries = set()
+    for item in items:
+        subject = f"{item.destination} {item.port or _ALL_PORTS}"
+        if item.ids:
+            entries |= {f"{subject} {_BOUND}", " ".join((subject, _BOUND, *item.ids))}
+        else:
+            entries.add(f"{subject} {_UNBOUND}")
+    return state.derive(_merged_entries).next_value(frozenset(entries), admission_id=None)
+
+
+def items_in(entries: Collection[str]) -> frozenset[ReachItem]:
+    """An entry that cannot be read gives nothing."""
+    found = set()
+    for entry in entries:
+        match entry.split(" "):
+            case [destination, port, kind] if kind == _UNBOUND:
+                found.add(_item(destination, port))
+            case [destination, port, kind, *ids] if ids and kind == _BOUND:
+                if f"{destination} {port} {_BOUND}" in entries:
+                    found.add(_item(destination, port, *ids))
+    return frozenset(found)
+
+
+def as_texts(items: Iterable[ReachItem]) -> list[str]:
+    return sorted(set(map(str, items)))
+
+
+def _item(destination: str, port: str, *ids: str) -> ReachItem:
+    return ReachItem(destination, ids, "" if port == _ALL_PORTS else port)
+
+
+def _merged_entries(state: MergedState) -> MergedTags:
+    return merge(state.concurrent, admission_id=None) or MergedTags({}, {})
+
+
+def _merged_items(state: MergedState) -> frozenset[ReachItem]:
+    return items_in(state.derive(_merged_entries).tags)
