@@ -1,7 +1,7 @@
 """Compiles each mesh's access rules (ACL) into an nftables table. A sans-I/O state machine (`smeg.util.core`).
 
 1. The rules are a mesh setting that an admin has signed. They arrive in `FactsChanged`, and so does a rollback.
-2. `rules_of` unpacks the setting: the YAML text, and the id that each name had when it was signed.
+2. `effective_rules` unpacks the setting, with the id that each name had when it was signed, and adds the guests' reach.
 3. `KnownEntities` lists the members, devices and subnets, and `targets` computes which of their addresses may reach
    which local ports. This is repeated when the members or their annexes change.
 4. `rules_filter` renders chains and sets. The actor in `actors/host/actor.py` loads them, and replies with
@@ -21,19 +21,18 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from ipaddress import IPv6Address
 from itertools import count
-from math import inf
 from random import Random
 from typing import NamedTuple
 
 from msgspec import Struct, field
 
 from smeg import messages as m
+from smeg.acl.effective_rules import EffectiveRules, effective_rules
 from smeg.acl.entities import Entity, KnownEntities, Network
 from smeg.acl.in_memory import DryRunRulesTable
 from smeg.acl.named_members import NamedMembers
 from smeg.acl.nft_table import open_filter, rules_filter
 from smeg.acl.senders import Senders, senders
-from smeg.acl.signed_rules import DENY_ALL, SignedRules, rules_of
 from smeg.acl.targets import Targets, targets
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
@@ -57,8 +56,6 @@ REPORTS_PER_SECOND = 500.0
 """Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
 LOAD_SECONDS = 20.0
 """How long to wait for `FilterLoaded`. If `nft` hangs, the Host actor sends it only after several timeouts."""
-LATE_RULES_SECONDS = 5.0
-"""How long a new guest waits if the rules do not limit guests. Anti-entropy may bring her record before newer rules."""
 DryRunTables = Callable[[str], DryRunRulesTable]
 
 
@@ -69,6 +66,7 @@ class _Enforcement(NamedTuple):
     error: NftError | None = None
     fallback: FallbackPolicy = FallbackPolicy.OPEN
     """The filtering that applies instead, if the rules could not be loaded."""
+    lists_addresses: bool = False
 
 
 class _CompiledAccess(Struct):
@@ -76,21 +74,21 @@ class _CompiledAccess(Struct):
 
     entities: KnownEntities
     named_members: NamedMembers | None = None
-    inputs: tuple[SignedRules, Sequence[Entity], tuple[Network, ...]] | None = None
+    inputs: tuple[EffectiveRules, Sequence[Entity], tuple[Network, ...]] | None = None
     targets: Targets = ()
     senders: Senders = field(default_factory=Senders)
     networks: tuple[Network, ...] = ()
 
-    def update(self, mesh_id: str, facts: MeshFacts, signed: SignedRules, own: NodeKey) -> None:
+    def update(self, mesh_id: str, facts: MeshFacts, rules: EffectiveRules, own: NodeKey) -> None:
         self.entities.update(facts)
-        if self.named_members is None or self.named_members.signed != signed:
-            self.named_members = NamedMembers(signed, own)
+        if self.named_members is None or self.named_members.rules != rules:
+            self.named_members = NamedMembers(rules, own)
         entities = self.named_members.relevant(self.entities.of_members, self.entities.others)
         # Devices from `export --static` have an IPv4 network of their own.
         networks = overlay_prefix(mesh_id), facts.network, exported_device_network(mesh_id)
-        if self.inputs != (signed, entities, networks):
-            self.inputs = signed, entities, networks
-            access = signed.access(entities)
+        if self.inputs != (rules, entities, networks):
+            self.inputs = rules, entities, networks
+            access = rules.access(entities)
             self.networks = networks
             self.targets = targets(access, own, networks)
             self.senders = senders(access, own, networks)
@@ -110,10 +108,6 @@ class _Mesh(Struct):
     former_interface: str = ""
     """During a key rotation, the second interface with the old key. The rules apply to its packets, too."""
     has_tunnels: bool = False
-    guests_since: dict[IPv6Address, float] = field(default_factory=dict)
-    """When this node learned of each guest."""
-    next_guest_at: float | None = None
-    """When the next `LATE_RULES_SECONDS` end."""
     allowed_guests: frozenset[IPv6Address] | None = None
     """The guests of the last loaded table."""
     is_outdated: bool = True
@@ -125,20 +119,15 @@ class _Mesh(Struct):
     overdue_at: float | None = None
     """When the wait for a `FilterLoaded` ends. Further requests do not postpone it."""
     enforced: _Enforcement = _Enforcement()
-    reported: _Enforcement = _Enforcement()
-    """The value of `enforced` that the other members know."""
+    reported: _Enforcement | None = None
+    """The value of `enforced` that the other members know. None while that is a report of the previous daemon."""
     report_at: float | None = None
 
-    def update_facts(self, facts: MeshFacts, guests: frozenset[IPv6Address], now: float) -> None:
-        if guests != self.guests_since.keys():
-            # The first facts are from the disk or from a state transfer, which begins with the rules.
-            since = now if self.knows_rules else -inf
-            self.guests_since = {guest: self.guests_since.get(guest, since) for guest in guests}
-            self.is_outdated = True
+    def update_facts(self, facts: MeshFacts) -> None:
         before = self.facts
         self.facts = facts
         self.has_facts = True
-        if facts.settings is not before.settings:
+        if facts.settings is not before.settings or facts.expects_guests != before.expects_guests:
             self.is_outdated = True
             self.paused_until = 0.0
         same_members = facts.members is before.members and before.is_valid_at(facts.wall)  # Nothing has expired.
@@ -151,45 +140,36 @@ class _Mesh(Struct):
         return (self.started and self.has_facts) or len(self.facts.members) > 1
 
     @property
-    def rules(self) -> SignedRules:
-        """The rules to enforce. `text` is None if the mesh has none."""
-        settings = self.facts.settings
-        return DENY_ALL if settings.are_rules_lost else rules_of(settings.rules.setting)
+    def rules(self) -> EffectiveRules:
+        return effective_rules(self.facts)
 
     @property
     def version(self) -> int:
-        """The version of `rules`. 0 if the mesh has none, or this node has lost them."""
+        """The version of the ACL. 0 if the mesh has none, or this node has lost it."""
         settings = self.facts.settings
-        has_version = self.rules.text is not None and not settings.are_rules_lost
-        return settings.rules.setting.version if has_version and settings.rules.setting is not None else 0
+        setting = settings.rules.setting
+        return setting.version if setting is not None and setting.value and not settings.are_rules_lost else 0
 
     @property
-    def may_have_rules(self) -> bool:
-        return not self.knows_rules or self.rules.text is not None
+    def may_need_filter(self) -> bool:
+        return not self.knows_rules or not self.rules.is_open
 
     @property
     def needs_nftables(self) -> bool:
-        return self.may_have_rules or bool(self.guests_since)
+        """A guest who is only awaited does not cost a host without nftables its tunnels."""
+        return not self.knows_rules or self.rules.signed.text is not None or bool(self.facts.guests)
 
     @property
     def problems(self) -> list[Problem]:
-        return enforcement_problems(*self.enforced, self.needs_nftables, self.name) if self.enforced.error else []
-
-    def take_due_guests(self, now: float) -> frozenset[IPv6Address]:
-        """The guests who may have tunnels under a table for the present facts. Sets `next_guest_at` for the others."""
-        ends = {guest: since + LATE_RULES_SECONDS for guest, since in self.guests_since.items()}
-        waiting = {guest: end for guest, end in ends.items() if now < end}
-        if waiting and self.rules.text is not None and self.rules.access(()).first_rule_for_all() is None:
-            waiting = {}
-        self.next_guest_at = min(waiting.values(), default=None)
-        return frozenset(ends.keys() - waiting.keys())
+        version, error, fallback, _ = self.enforced
+        return enforcement_problems(version, error, fallback, self.needs_nftables, self.name) if error else []
 
     def may_have_tunnels(self, failure: _Enforcement) -> bool:
         """Whether the interface may have tunnels although its table has failed to load."""
         if failure.error and failure.error.is_missing:
             return not self.needs_nftables
         is_filtered = failure.fallback in (FallbackPolicy.CLOSED, FallbackPolicy.EARLIER_RULES)
-        return self.has_tunnels or is_filtered or not self.may_have_rules
+        return self.has_tunnels or is_filtered or not self.may_need_filter
 
     def allowed_tunnels(self) -> list[Message]:
         if self.interface is None:
@@ -219,7 +199,7 @@ class Rules(Scheduled):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.FactsChanged():
-                self._mesh(message.mesh).update_facts(message.facts, message.members.guests, now)
+                self._mesh(message.mesh).update_facts(message.facts)
             case m.InterfaceReady():
                 mesh = self._mesh(message.mesh)
                 if message.interface != mesh.interface:
@@ -245,23 +225,19 @@ class Rules(Scheduled):
 
     def act(self, schedule: Schedule) -> Iterator[Message]:
         for mesh in self._meshes.values():
-            if schedule.is_due(mesh.next_guest_at):
-                mesh.next_guest_at = None
-                mesh.is_outdated = True
             if mesh.is_outdated and mesh.interface and mesh.knows_rules and schedule.is_due(mesh.paused_until):
                 yield from self._update(mesh, mesh.interface, schedule.now)
-                schedule.wake_at(mesh.next_guest_at)
             if schedule.is_due(mesh.overdue_at):
                 mesh.overdue_at = None
                 yield from self._on_overdue(mesh, schedule.now)
             if schedule.is_due(mesh.report_at):
                 mesh.report_at = None
                 mesh.reported = mesh.enforced
-                version, error, fallback = mesh.enforced
+                version, error, fallback, lists_addresses = mesh.enforced
                 problem = error.text if error else ""
                 has_tunnels = fallback is not FallbackPolicy.NO_TUNNELS
                 needs_nftables = error is not None and error.is_missing
-                yield m.RulesEnforced(mesh.id, version, problem, has_tunnels, needs_nftables)
+                yield m.RulesEnforced(mesh.id, version, problem, has_tunnels, needs_nftables, lists_addresses)
 
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
         return {mesh.id: mesh.problems for mesh in self._meshes.values()}
@@ -279,7 +255,7 @@ class Rules(Scheduled):
         mesh.former_interface = former_interface
         mesh.is_outdated = True
         mesh.paused_until = 0.0
-        if not is_new or not mesh.may_have_rules:
+        if not is_new or not mesh.may_need_filter:
             return []
         if self._dry_run is None:
             mesh.expect_reply(now)
@@ -290,32 +266,31 @@ class Rules(Scheduled):
     def _update(self, mesh: _Mesh, interface: str, now: float) -> Iterator[Message]:
         """Compile the rules (step 3), and ask for the table to be loaded if it has changed (step 4)."""
         mesh.is_outdated = False
-        signed = mesh.rules
+        rules = mesh.rules
         version = mesh.version
         access = mesh.access
-        has_rules = signed.text is not None
-        if has_rules:
-            access.update(mesh.id, mesh.facts, signed, self._own)
-        allowed = access.targets if has_rules else None  # A mesh without rules allows everything.
-        guests = mesh.take_due_guests(now)
+        if not rules.is_open:
+            access.update(mesh.id, mesh.facts, rules, self._own)
+        allowed = None if rules.is_open else access.targets
+        guests = mesh.facts.guests
 
         ended = self._stopwatch()
         mesh.paused_until = ended + min(PAUSE_AFTER_UPDATE * (ended - now), MAX_PAUSE)
         if self._dry_run is not None:
             self._dry_run(interface).enforce(allowed)
-            self._set_enforced(mesh, _Enforcement(version), now)
+            self._set_enforced(mesh, _Enforcement(version, lists_addresses=rules.lists_addresses), now)
             mesh.allowed_guests = guests
             yield from mesh.allowed_tunnels()
             return
 
-        if not mesh.has_tunnels and not mesh.needs_nftables:
+        if not mesh.has_tunnels and rules.is_open:
             # There is nothing to filter, and members take a newcomer that answers late for unreachable.
             mesh.has_tunnels = True
             yield from mesh.allowed_tunnels()
 
         former = mesh.former_interface
         inputs = interface, former, version, allowed, self._gossip_port, access.networks, access.senders
-        if (inputs, guests, mesh.needs_nftables) == mesh.last_sent:
+        if (inputs, guests, rules.lists_addresses, mesh.needs_nftables) == mesh.last_sent:
             return
         if allowed is None:
             wanted = open_filter(interface, former)
@@ -323,10 +298,10 @@ class Rules(Scheduled):
             wanted = rules_filter(interface, allowed, self._gossip_port, former, access.networks, access.senders)
 
         number = next(self._sequence_numbers)
-        mesh.last_sent = inputs, guests, mesh.needs_nftables
+        mesh.last_sent = inputs, guests, rules.lists_addresses, mesh.needs_nftables
         mesh.loading = (number, now)
         mesh.expect_reply(now)
-        yield m.FilterWanted(mesh.id, interface, wanted, number, version, former, guests)
+        yield m.FilterWanted(mesh.id, interface, wanted, number, version, former, guests, rules.lists_addresses)
 
     def _on_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> list[Message]:
         if mesh.loading is not None:
@@ -344,7 +319,7 @@ class Rules(Scheduled):
             return self._on_failed(mesh, _Enforcement(loaded.version, loaded.error, loaded.fallback), now)
 
         if not is_interim or mesh.enforced.error:
-            self._set_enforced(mesh, _Enforcement(loaded.version), now)
+            self._set_enforced(mesh, _Enforcement(loaded.version, lists_addresses=loaded.lists_addresses), now)
         mesh.has_tunnels = True
         if loaded.guests is not None:
             mesh.allowed_guests = loaded.guests
@@ -358,7 +333,8 @@ class Rules(Scheduled):
         elif before.error:
             fallback = before.fallback
         else:
-            fallback = FallbackPolicy.EARLIER_RULES if before.version else FallbackPolicy.UNKNOWN
+            was_filtering = before.version or before.lists_addresses
+            fallback = FallbackPolicy.EARLIER_RULES if was_filtering else FallbackPolicy.UNKNOWN
         error = before.error or NftError(f"the attempt did not finish within {LOAD_SECONDS:g} s", has_timed_out=True)
         return self._on_failed(mesh, _Enforcement(mesh.version, error, fallback), now)
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from math import isfinite
 
-from actors.membership.guest_addresses import GuestAddresses
+from actors.membership.awaited_guests import awaits_guest
 from actors.membership.recovery import Recovery
 from actors.membership.setting_timers import SettingTimers
 from actors.membership.shown_members import ShownMembers
@@ -18,6 +18,7 @@ from actors.membership.state_transfer import StateTransfer
 from smeg import messages as m
 from smeg.crdt.clocks import Clocks
 from smeg.crdt.document_store import DocumentStore
+from smeg.crdt.inventory import Inventory
 from smeg.crdt.range_digest import EMPTY
 from smeg.crdt.roster import Verdict
 from smeg.documents.keys import NodeKey
@@ -54,7 +55,6 @@ class SnapshotPublisher:
         self._wall = wall
         self._setting_timers = SettingTimers(clocks, wall)
         self._shown = ShownMembers()
-        self._guests = GuestAddresses(self._mesh)
         self.hidden: frozenset[NodeKey] = frozenset()
         """The offline ephemeral members. They are left out of the member table that other actors see."""
         self.is_collected = False
@@ -96,9 +96,11 @@ class SnapshotPublisher:
             facts = replace(last.facts, settings=settings, members=members_message.members, annexes=annexes, wall=wall)
             facts = replace(facts, removed_admins=self._store.roster.admins.removed())
             gone = members_message.gone if are_members_new else ()
-            guests = self._guests.update(facts)
-            if guests != members_message.guests:
-                members_message = replace(members_message, guests=guests, gone=gone)
+            is_awaiting = not facts.guests and awaits_guest(Inventory(facts, members_message, authority))
+            if is_awaiting != facts.awaits_guest:
+                facts = replace(facts, awaits_guest=is_awaiting)
+            if facts.guests != members_message.guests:
+                members_message = replace(members_message, guests=facts.guests, gone=gone)
             if members_message is not last.members:
                 out.append(members_message)
             self._last = m.FactsChanged(self._mesh, facts, authority, members_message, gone)

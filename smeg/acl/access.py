@@ -2,12 +2,15 @@
 
 Sets of entities are bitmaps: bit number N stands for `entities[N]`. A *site* is the label of a shared subnet's
 location, which tells equal subnets apart. `targets.py` derives one node's packet filter from the result.
+
+As a source, a guest matches only her own name, address or prefix, and her tags.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import cached_property
 
 from msgspec import Struct
@@ -16,15 +19,17 @@ from smeg.acl.entities import Entity, Kind, Network, as_network
 from smeg.acl.guests import NON_GUESTS, guest_indexes
 from smeg.acl.network_index import NetworkIndex
 from smeg.acl.ownership import Ownership
-from smeg.acl.parser import ALL, INTERNET, Rule, Rules
+from smeg.acl.parser import ALL, INTERNET, PREFIXES, Rule, Rules
 from smeg.acl.services import EVERYTHING, Service, Services, read_service
 from smeg.documents.keys import NodeKey
 from smeg.model.settings import owners
-from smeg.model.settings.tags import GUEST
+from smeg.model.settings.reaches import ReachItem
 
 Names = Mapping[str, Sequence[str]]
 """The ids that each name of a member, device or mesh stood for when the rules were signed. A node can take another
 name, but not another id."""
+Reaches = Mapping[str, frozenset[ReachItem]]
+"""By owner id, the destinations of that person's guest machines."""
 Bitmap = int
 Grant = tuple[Bitmap, Services]
 """The entities on one side of a rule, and the services that it allows."""
@@ -34,7 +39,7 @@ DNS = read_service("dns")
 SAME_OWNER = f"tag:{owners.SELF}"
 """As a destination: the machines with the same owner as the source."""
 _MAX_INDEXED = 16
-"""A rule with more destinations than this is not indexed by destination, but scanned."""
+"""A rule with more entities than this on one side is not indexed by that side, but scanned."""
 
 
 class ResolvedRule(Struct, frozen=True):
@@ -43,36 +48,81 @@ class ResolvedRule(Struct, frozen=True):
     rule: Rule
     sources: Bitmap
     destinations: Bitmap
+    reach: ReachItem | None = None
+    """Set if the rule is not from the ACL, but from the reach of the guests in `sources`."""
 
 
 class Access:
-    """Resolves the names in the rules, lazily. If `rules` is None, the mesh has none, and everything is allowed."""
+    """Resolves the names in the rules, lazily. If `rules` is None, the mesh is open. See `EffectiveRules`."""
 
-    def __init__(self, rules: Rules | None, names: Names, entities: Sequence[Entity]) -> None:
+    def __init__(
+        self,
+        rules: Rules | None,
+        names: Names,
+        entities: Sequence[Entity],
+        reaches: Reaches | None = None,
+        lists_addresses: bool = False,
+    ) -> None:
         self.rules = rules
+        self.reaches = reaches or {}
+        self.lists_addresses = lists_addresses
         self.groups = rules.groups if rules is not None else {}
         self.entities = entities
         self.all_entities = (1 << len(entities)) - 1
         self.ownership = Ownership(entities)
         self._names = names
         self._bitmaps: dict[str, Bitmap] = {}
+        self._source_bitmaps: dict[str, Bitmap] = {}
 
     @cached_property
     def resolved(self) -> tuple[ResolvedRule, ...]:
         if self.rules is None:
             allow_all = Rule(line=0, last=0, sources=(ALL,), destinations=(ALL,))
-            return (ResolvedRule(allow_all, self.initiators, self.all_entities),)
+            return (ResolvedRule(allow_all, self.initiators & ~self.guests, self.all_entities),)
         has_same_owner = SAME_OWNER in self.rules.lines
-        return tuple(each for rule in self.rules.allow for each in self._resolve_rule(rule, has_same_owner))
+        of_acl = (each for rule in self.rules.allow for each in self._resolve_rule(rule, has_same_owner))
+        return (*of_acl, *self._resolve_reaches())
 
     def _resolve_rule(self, rule: Rule, has_same_owner: bool) -> Iterator[ResolvedRule]:
         """The rule itself and, if it leads to `SAME_OWNER`, one more for the machines of each owner."""
-        sources = self.bitmap(*rule.sources) & self.initiators
+        sources = self.sources(*rule.sources) & self.initiators
+        if rule.is_default:
+            sources &= ~self.guests  # A bridged prefix may equal a guest's subnet, but no admin has named that.
         yield ResolvedRule(rule, sources, self.bitmap(*rule.destinations))
         if has_same_owner and SAME_OWNER in self.leaves(rule.destinations):
             for machines in self._by_owner.values():
                 if sources & machines:
                     yield ResolvedRule(rule, sources & machines, machines)
+
+    def _resolve_reaches(self) -> Iterator[ResolvedRule]:
+        """One rule for each item. People who have the same item share it."""
+        machines: defaultdict[ReachItem, Bitmap] = defaultdict(int)
+        for owner, items in self.reaches.items():
+            for item in items:
+                machines[item] |= self.bitmap(f"tag:{owner}") & self.guests
+
+        for item, sources in sorted(machines.items()):
+            with suppress(ValueError):  # A port that only a later release can read allows nothing.
+                services = read_service(item.port) if item.port else EVERYTHING
+                rule = Rule(line=0, last=0, sources=(), destinations=(item.destination,), services=services)
+                yield ResolvedRule(rule, sources, self._reached_by(item), item)
+                if not item.ids and SAME_OWNER in self.leaves(rule.destinations):
+                    own = (each for each in self._by_owner.values() if sources & each)
+                    yield from (ResolvedRule(rule, sources & each, each, item) for each in own)
+
+    def _reached_by(self, item: ReachItem) -> Bitmap:
+        """The item has its own ids, so the names that the ACL binds do not apply."""
+        name = item.destination
+        if name.startswith("mesh:"):
+            return 0  # The bridges decide that.
+        if item.ids:
+            return self._with_ids(item.ids)
+        if name in self.groups or name in (ALL, INTERNET) or name.startswith(PREFIXES):
+            return self.bitmap(name)
+        if name == NON_GUESTS:
+            return self.bitmap(ALL) & ~self.guests
+        is_former_group = as_network(name) is None
+        return 0 if is_former_group else self._with_ids([name])
 
     @cached_property
     def _by_owner(self) -> Mapping[str, Bitmap]:
@@ -114,23 +164,7 @@ class Access:
 
     def with_entities(self, entities: Iterable[Entity]) -> Access:
         """The same rules with additional entities. The existing ones keep their indexes."""
-        return Access(self.rules, self._names, (*self.entities, *entities))
-
-    def first_rule_for_all(self) -> Rule | None:
-        """The first rule that admits guests by `all` or an omitted `from`, and does not also say `tag:guest`."""
-        if self.rules is None:
-            return None
-        for rule in self.rules.allow:
-            sources = set(self.leaves(rule.sources))
-            if ALL in sources and f"tag:{GUEST}" not in sources:
-                return rule
-        return None
-
-    def with_resolved(self, resolved: Iterable[ResolvedRule]) -> Access:
-        """The same names and entities, but only these rules allow anything."""
-        result = self.with_entities(())
-        result.resolved = tuple(resolved)
-        return result
+        return Access(self.rules, self._names, (*self.entities, *entities), self.reaches, self.lists_addresses)
 
     def leaves(self, names: Iterable[str]) -> Iterator[str]:
         """These names, each once, with every group replaced by the names in it."""
@@ -156,6 +190,31 @@ class Access:
                 self._resolve(name)
             result |= self._bitmaps[name]
         return result
+
+    def sources(self, *names: str) -> Bitmap:
+        """The entities that these names stand for in `from`."""
+        if not self.guests:
+            return self.bitmap(*names)
+        result = 0
+        for name in names:
+            if name not in self._source_bitmaps:
+                found = self.bitmap(name) & ~self.guests
+                for leaf in self.leaves([name]):
+                    found |= self._named_guests(leaf)
+                self._source_bitmaps[name] = found
+            result |= self._source_bitmaps[name]
+        return result
+
+    def _named_guests(self, name: str) -> Bitmap:
+        """The guests for a name that is no group, unless it only happens to cover them."""
+        if name == ALL or name.startswith("site:"):  # A subnet router chooses its own site.
+            return 0
+        guests = self.bitmap(name) & self.guests
+        networks = self.networks_of(name)
+        if not guests or not networks:
+            return guests
+        # A supernet does not name the subnets in it.
+        return guests & sum(1 << i for i in {i for network in networks for i in self._at(network)})
 
     def _resolve(self, name: str) -> None:
         """Cache the bitmap of a name. Iterative, because signed rules may have groups nested hundreds deep."""
@@ -186,12 +245,26 @@ class Access:
         if name.startswith(("tag:", "site:")):
             return self._by_label.get(name, 0)
 
-        ids = self._names.get(name, (name,))
+        return self._with_ids(self._names.get(name, (name,)))
+
+    def _with_ids(self, ids: Sequence[str]) -> Bitmap:
+        """The machines with these ids, and the networks for those that are prefixes."""
         result = {i for id_ in ids for i in self._by_id.get(id_, ())}
-        for network in self.networks_of(name):
+        for network in filter(None, map(as_network, ids)):
             # A supernet stands for the networks in it, but not for members that have an address there.
-            result.update(self._by_address.at(network), self._networks.inside(network))
+            result.update(self._at(network), self._networks.inside(network))
         return sum(1 << i for i in result)
+
+    def _at(self, network: Network) -> Iterator[int]:
+        """The entities that have exactly this address or prefix, real or mapped, and their parts."""
+        exact = self._by_address.at(network)
+        yield from exact
+        subnets = (self.entities[i] for i in exact if self.entities[i].kind is Kind.NETWORK)
+        locations = {(subnet.site, subnet.via) for subnet in subnets}
+        for i in self._by_address.inside(network) if locations else ():
+            entity = self.entities[i]
+            if entity.is_part and (entity.site, entity.via) in locations:
+                yield i
 
     @cached_property
     def _by_id(self) -> Mapping[str, Sequence[int]]:
@@ -229,29 +302,41 @@ class Access:
 
     def rules_to(self, destination: int) -> Iterator[ResolvedRule]:
         """The rules that let anybody reach the entity with this index, in the order of the file."""
-        indexed, unindexed = self._by_destination
-        candidates = sorted((*indexed.get(destination, ()), *unindexed))
-        rules = (self.resolved[number] for number in candidates)
+        rules = (self.resolved[number] for number in self._by_destination.candidates(destination))
         return (each for each in rules if each.destinations & (1 << destination))
 
     def grants_to(self, destination: int) -> list[Grant]:
         return [(each.sources, each.rule.services) for each in self.rules_to(destination)]
 
     def grants_from(self, source: int) -> list[Grant]:
-        return [(each.destinations, each.rule.services) for each in self.resolved if each.sources & (1 << source)]
+        rules = (self.resolved[number] for number in self._by_source.candidates(source))
+        return [(each.destinations, each.rule.services) for each in rules if each.sources & (1 << source)]
 
     @cached_property
-    def _by_destination(self) -> tuple[Mapping[int, Sequence[int]], Sequence[int]]:
-        """The numbers of the rules with few destinations, by destination, and the numbers of the other rules."""
-        indexed: defaultdict[int, list[int]] = defaultdict(list)
-        unindexed = []
-        for number, each in enumerate(self.resolved):
-            if each.destinations.bit_count() > _MAX_INDEXED:
-                unindexed.append(number)
+    def _by_destination(self) -> _RuleIndex:
+        return _RuleIndex(each.destinations for each in self.resolved)
+
+    @cached_property
+    def _by_source(self) -> _RuleIndex:
+        return _RuleIndex(each.sources for each in self.resolved)
+
+
+class _RuleIndex:
+    """Finds the rules that may have an entity on one side. `sides` has that side of each rule."""
+
+    def __init__(self, sides: Iterable[Bitmap]) -> None:
+        self._indexed: defaultdict[int, list[int]] = defaultdict(list)
+        self._unindexed: list[int] = []
+        for number, side in enumerate(sides):
+            if side.bit_count() > _MAX_INDEXED:
+                self._unindexed.append(number)
             else:
-                for i in indexes(each.destinations):
-                    indexed[i].append(number)
-        return indexed, unindexed
+                for i in indexes(side):
+                    self._indexed[i].append(number)
+
+    def candidates(self, entity: int) -> list[int]:
+        """The numbers of the rules, the lowest first."""
+        return sorted((*self._indexed.get(entity, ()), *self._unindexed))
 
 
 def group_by_service(grants: Iterable[Grant]) -> tuple[Bitmap, defaultdict[Service, Bitmap]]:

@@ -14,14 +14,12 @@ from operator import or_
 from msgspec import Struct
 
 from smeg.acl.access import Access, Bitmap, ResolvedRule, indexes
+from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Entity
 from smeg.acl.guests import NON_GUESTS
-from smeg.acl.ownership import with_named_networks
 from smeg.acl.parser import ALL
 from smeg.acl.services import EVERYTHING, Services, format_services, union, without
-from smeg.acl.signed_rules import NO_RULES, SignedRules, with_parts_of_mapped_subnets
 from smeg.util.notation import series
-from smeg.util.replacing import replace
 
 MAX_STEPS = 500_000
 """The budget of comparisons between entity groups and rules. Beyond it, the changes are listed rule by rule."""
@@ -45,37 +43,12 @@ class Change(Struct, frozen=True):
         return f"{'gained' if self.gains else 'lost'} by {self.sources}: {self.services} on {self.destinations}"
 
 
-def differences(before: SignedRules | None, after: SignedRules | None, entities: Sequence[Entity]) -> list[Change]:
-    """The access that entities gain or lose by new rules, the losses first. None stands for no rules."""
-    old, new = _comparable(before or NO_RULES, after or NO_RULES, entities)
-    return sorted(_changes(old, new), key=lambda change: (change.gains, str(change)))
-
-
-def guest_gains(before: SignedRules, after: SignedRules, entities: Sequence[Entity]) -> list[Change]:
-    """The access that guests gain without being named: by `all`, by an omitted `from`, or for lack of rules."""
-    old, new = _comparable(before, after, entities)
-    if not new.guests:
-        return []
-
-    old_rules = [replace(each, sources=each.sources & new.guests) for each in old.resolved]
-    new_rules = [replace(each, sources=each.sources & new.guests) for each in new.resolved]
-    new_rules_by_name = [replace(each, sources=each.sources & _named_sources(new, each)) for each in new_rules]
-
-    # Both sides keep the old rules, so only gains remain.
-    if_named_only = new.with_resolved(old_rules + new_rules_by_name)
-    with_all_rules = new.with_resolved(old_rules + new_rules)
-    return sorted(_changes(if_named_only, with_all_rules), key=str)
-
-
-def _named_sources(access: Access, resolved: ResolvedRule) -> Bitmap:
-    return access.bitmap(*(name for name in access.leaves(resolved.rule.sources) if name != ALL))
-
-
-def _comparable(old: SignedRules, new: SignedRules, entities: Sequence[Entity]) -> Iterator[Access]:
-    # The bitmaps can only be compared if both use the same list of entities. The name of a mapped (1:1 NAT) subnet also
-    # has to cover its parts, the smaller networks in it that rules name.
-    entities = with_named_networks(entities, old.networks() | new.networks())
-    return (Access(each.rules, with_parts_of_mapped_subnets(each, entities).names, entities) for each in (old, new))
+def differences(before: EffectiveRules, after: EffectiveRules, entities: Sequence[Entity]) -> list[Change]:
+    """The access that entities gain or lose by new rules, the losses first."""
+    # The bitmaps can only be compared if both use the same list of entities.
+    entities = after.with_networks(before.with_networks(entities))
+    changes = _changes(before.access_among(entities), after.access_among(entities))
+    return sorted(changes, key=lambda change: (change.gains, str(change)))
 
 
 def _changes(before: Access, after: Access) -> Iterator[Change]:
@@ -190,7 +163,7 @@ def _describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
     """Returns a function that names one side of a change: as `all`, as a group, or by names. If the other side is a
     single entity, it is omitted from the names, because no rule applies between a machine and itself."""
     names: dict[Bitmap, str] = {}
-    keywords = (ALL, NON_GUESTS) if access.uses_non_guests else (ALL,)
+    keywords = (ALL, NON_GUESTS) if access.uses_non_guests or access.guests else (ALL,)
     for name in (*keywords, *access.groups):
         names.setdefault(access.bitmap(name), name)
         names.setdefault(access.bitmap(name) & access.initiators, name)  # Those of them that can open connections.

@@ -7,9 +7,9 @@ from ipaddress import IPv6Address, ip_address, ip_network
 
 from msgspec import Struct
 
+from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Entity, Kind, Network
 from smeg.acl.services import Service
-from smeg.acl.signed_rules import SignedRules
 from smeg.acl.verdicts import Evaluator
 from smeg.documents.keys import NodeKey
 
@@ -28,15 +28,15 @@ class Incoming(Struct, frozen=True):
 
 
 def would_block(
-    connection: Incoming, own: NodeKey, before: SignedRules, after: SignedRules, entities: Sequence[Entity]
+    connection: Incoming, own: NodeKey, before: EffectiveRules, after: EffectiveRules, entities: Sequence[Entity]
 ) -> bool:
     """Whether the new rules refuse a connection that the current ones allow. `entities` are the mesh's members, devices
     and subnets. An open connection that the current rules refuse must be bypassing the filter, so it is safe."""
     return not _refuses(before, connection, own, entities) and _refuses(after, connection, own, entities)
 
 
-def _refuses(signed: SignedRules, connection: Incoming, own: NodeKey, entities: Sequence[Entity]) -> bool:
-    evaluator = Evaluator(signed.access(entities), asked=())  # Only addresses are looked up, and no names.
+def _refuses(rules: EffectiveRules, connection: Incoming, own: NodeKey, entities: Sequence[Entity]) -> bool:
+    evaluator = Evaluator(rules.access(entities), asked=())  # Only addresses are looked up, and no names.
     # `sides_at` returns the entities at an address, with its owner first.
     source = next(iter(evaluator.sides_at(connection.client, is_source=True)), None)
     destination = next(iter(evaluator.sides_at(connection.server, is_source=False)), None)

@@ -2,7 +2,7 @@
 
 Members that the rules name neither by id, tag nor address are equivalent: only `all` matches them, and it stands for
 the mesh's networks rather than single addresses. So one of them can represent the rest, and a new one changes nothing.
-That does not hold for rules with `non-guests`, whose filter lists every address.
+That does not hold for a filter that lists every address, to leave guests out.
 An entity is a member, a device or a network, and its `via` are the members that route to it.
 """
 
@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Entity, Kind
-from smeg.acl.signed_rules import SignedRules
 from smeg.documents.keys import NodeKey
 from smeg.model.settings import owners
 from smeg.model.tracked_map import changed_keys
@@ -20,8 +20,9 @@ from smeg.model.tracked_map import changed_keys
 class NamedMembers:
     """Tracks the members that one version of the rules names. `own` is the node that enforces the rules."""
 
-    def __init__(self, signed: SignedRules, own: NodeKey) -> None:
-        self.signed = signed
+    def __init__(self, rules: EffectiveRules, own: NodeKey) -> None:
+        self.rules = rules
+        signed = rules.signed
         self._own = own
         self._ids = {each for name in signed.used_names for each in signed.names.get(name, (name,))}
         self._tags = {name.removeprefix("tag:") for name in signed.used_names if name.startswith("tag:")}
@@ -57,7 +58,7 @@ class NamedMembers:
         self._named.update(key for key in changed if key in members and self._is_named(members[key]))
 
     def _is_named(self, member: Entity) -> bool:
-        if self.signed.uses_non_guests:
+        if self.rules.lists_addresses:
             return True
         if owners.SELF in self._tags and owners.owner_of(member.tags):
             return True

@@ -246,7 +246,7 @@ class _ChainBuilder:
 
     def entry_chain(self, name: str, target: Target) -> str:
         """The chain that accepts what `target` allows, and refuses the rest."""
-        rules = [self._jump(target.everything)] if target.everything else []
+        rules = [self._jump(sources) for sources in (target.everything, target.guests) if sources]
         if ICMP in target.services:
             rules.append(f"meta l4proto {{ icmp, icmpv6 }} {self._jump(target.services[ICMP])}")
         for protocol in ("tcp", "udp"):

@@ -90,7 +90,7 @@ def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]
     """Add entities for the networks that rules name: parts of shared subnets, and networks outside the mesh. `named`
     has the display name of each of the latter. Nothing is added twice."""
     result = list(entities)
-    subnets = [entity for entity in result if entity.kind is Kind.NETWORK]
+    subnets = [entity for entity in result if entity.kind is Kind.NETWORK and not entity.is_part]
     other_networks = {network for entity in result if entity.kind is not Kind.NETWORK for network in entity.networks}
 
     # The index `i` lets the results of a lookup be sorted into the order of `subnets`.
@@ -109,9 +109,16 @@ def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]
         if not found and not by_real_prefix.inside(network):
             result.append(Entity(Kind.OUTSIDE, id=str(network), name=name, networks=(network,)))
 
-    existing = {(subnet.site, subnet.networks) for subnet in subnets}
+    existing = {(subnet.site, subnet.networks) for subnet in result if subnet.kind is Kind.NETWORK}
     new_parts = [part for key, part in parts.items() if key not in existing]
     return (*result, *new_parts)
+
+
+def with_named_parts(entities: tuple[Entity, ...], named: Iterable[Network]) -> tuple[Entity, ...]:
+    """Like `with_named_networks`, but adds only parts of shared subnets."""
+    names = {network: str(network) for network in named}
+    added = with_named_networks(entities, names)[len(entities) :] if names else ()
+    return (*entities, *(each for each in added if each.is_part))
 
 
 def _parts(

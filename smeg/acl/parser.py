@@ -58,6 +58,11 @@ class Rule(Struct, frozen=True):
     destinations: tuple[str, ...]
     services: Services = EVERYTHING
 
+    @property
+    def is_default(self) -> bool:
+        """Whether the rule is in no file."""
+        return not self.line
+
 
 class Test(Struct, frozen=True):
     """A connection that the rules must allow, or must not."""

@@ -7,7 +7,8 @@ and its own, before the NAT. Sets of entities (members, devices, subnets) are bi
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
+from functools import cache, partial
 
 from msgspec import Struct
 
@@ -45,9 +46,10 @@ def senders(access: Access, own: NodeKey, mesh_networks: Collection[Network]) ->
     if not device_indexes or own_index is None:
         return Senders()
 
-    device_chains = tuple(_chain(access, own, i, always_allowed=0) for i in device_indexes)
+    addresses_of = cache(partial(_destinations, access, own))  # Many devices have the same destinations.
+    device_chains = tuple(_chain(access, addresses_of, i, always_allowed=0) for i in device_indexes)
     local_entities: Bitmap = sum(1 << i for i in local_kinds)
-    own_chain = _chain(access, own, own_index, always_allowed=local_entities)
+    own_chain = _chain(access, addresses_of, own_index, always_allowed=local_entities)
 
     filtered = list(mesh_networks)
     for entity in access.entities:
@@ -56,19 +58,19 @@ def senders(access: Access, own: NodeKey, mesh_networks: Collection[Network]) ->
     return Senders(devices=device_chains, own=own_chain, filtered=_ipv4(filtered))
 
 
-def _chain(access: Access, own: NodeKey, index: int, always_allowed: Bitmap) -> Chain:
+def _chain(access: Access, addresses_of: Callable[[Bitmap], Destinations], index: int, always_allowed: Bitmap) -> Chain:
     """The chain for the sender with this index. It reaches the entities in `always_allowed` without a rule."""
     unrestricted, by_service = group_by_service(access.grants_from(index))
     unrestricted |= always_allowed
 
     services: dict[Service, Destinations] = {}
     for service, granted in sorted(by_service.items()):
-        destinations = _destinations(access, own, granted & ~unrestricted)
+        destinations = addresses_of(granted & ~unrestricted)
         if destinations:
             services[service] = destinations
 
     sender_addresses = tuple(_ipv4(access.entities[index].networks))
-    return Chain(sender_addresses, everything=_destinations(access, own, unrestricted), services=services)
+    return Chain(sender_addresses, everything=addresses_of(unrestricted), services=services)
 
 
 def _destinations(access: Access, own: NodeKey, entities: Bitmap) -> Destinations:

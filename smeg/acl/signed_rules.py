@@ -106,7 +106,9 @@ class SignedRules(Struct, frozen=True, dict=True):
         return found
 
     def access(self, entities: Sequence[Entity]) -> Access:
-        return Access(self.rules, self.names, with_named_networks(entities, self.networks()))
+        """The access by this ACL alone. Members enforce `EffectiveRules.access`."""
+        entities = with_named_networks(entities, self.networks())
+        return Access(self.rules, self.names, entities, lists_addresses=self.uses_non_guests)
 
 
 NO_RULES = SignedRules(None)

@@ -35,11 +35,13 @@ class Target(Struct, frozen=True):
     """Further sources for each service. The services are sorted, and may overlap."""
     is_subnet: bool = False
     """Whether this is a subnet that the node shares. It may contain addresses that are routed through the mesh."""
+    guests: Sources = frozenset()
+    """The guests who reach all protocols and ports. They are apart, so that targets can share a large `everything`."""
 
     def allows(self, source: Network, service: Service) -> bool:
         """Whether all of `source` may reach at least one port of `service`."""
         for_service = (sources for allowed, sources in self.services.items() if overlap(allowed, service))
-        source_sets = (self.everything, *for_service)
+        source_sets = (self.everything, self.guests, *for_service)
         return any(contains(network, source) for sources in source_sets for network in sources)
 
 
@@ -112,8 +114,11 @@ class _TargetBuilder:
             has_further_sources = granted & ~unrestricted
             if has_further_sources:
                 services[service] = self._sources(granted & among, masqueraded)
-        everything = self._sources(unrestricted & among, masqueraded)
-        return Target(entity.networks, is_self, everything, services, is_subnet=entity.kind is Kind.NETWORK)
+        apart = self._access.guests
+        everything = self._sources(unrestricted & among & ~apart, masqueraded)
+        guests = self._sources(unrestricted & among & apart, masqueraded) if apart else frozenset()
+        is_subnet = entity.kind is Kind.NETWORK
+        return Target(entity.networks, is_self, everything, services, is_subnet, guests)
 
     def _sources(self, bitmap: Bitmap, masqueraded: Bitmap) -> Sources:
         key = (bitmap, masqueraded)
@@ -124,8 +129,7 @@ class _TargetBuilder:
     def _compute_sources(self, bitmap: Bitmap, masqueraded: Bitmap) -> Sources:
         """The source addresses of some entities. Those that are in `masqueraded` also have that of their peer."""
         missing_hosts = self._hosts & ~bitmap
-        # With `non-guests`, the mesh's networks would let in the first guest until the next filter is loaded.
-        if not missing_hosts and not self._access.uses_non_guests:
+        if not missing_hosts and not self._access.lists_addresses:
             # The mesh's networks replace the addresses of the single members and devices.
             not_replaced = ~self._hosts | self._devices_outside
             return self._host_networks.union(*map(self._owned_addresses, indexes(bitmap & not_replaced)))

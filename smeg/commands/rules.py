@@ -25,6 +25,8 @@ class EnforcingMember(NodeName):
     """False if the member has no tunnels because of its `problem`."""
     needs_nftables: bool
     """Whether the member lacks nftables, and so has no tunnels while the mesh has rules or guests."""
+    lists_addresses: bool
+    """Whether the member's filter lists single addresses, and so leaves out a guest who has yet to join."""
 
 
 class LostRules(TypedDict):
@@ -64,6 +66,12 @@ class RulesInForce(TypedDict):
     """Rules that are not in force, because another admin changed the rules at the same time."""
     owner_ids: NotRequired[dict[str, str]]
     """The id of the person for whom each `user:NAME` in the rules stands."""
+    default_text: str
+    """Rules in YAML that allow the same as having none."""
+    limits_guests: bool
+    """Whether the mesh has or awaits a guest, so that its members filter even without rules."""
+    reaches: dict[str, list[str]]
+    """By owner id, the destinations that this person's guest machines reach, whatever the rules say."""
 
 
 RULES = Command(
@@ -120,7 +128,7 @@ class CheckedRules(TypedDict):
     ends_connection: bool
     """Whether the rules would end the connection that `client`, `server` and `port` describe."""
     guest_changes: list[RulesChange]
-    """The access that guests would gain by `all`, by an omitted `from`, or for lack of rules."""
+    """Always empty."""
     older: list[NodeName]
     """Always empty."""
     replaces_non_guests: NotRequired[bool]

@@ -59,10 +59,12 @@ class FilterWanted(Struct, frozen=True):
     """The interface with the key from before a key rotation, if it still exists. The filter covers both."""
     guests: frozenset[IPv6Address] | None = None
     """The guests who may have tunnels once the filter is loaded. None while the rules are unknown."""
+    lists_addresses: bool = False
+    """Whether the filter leaves out a guest who has yet to join."""
 
 
 class FilterLoaded(Struct, frozen=True):
-    """The result of loading the `FilterWanted` with this number, version and guests."""
+    """The result of loading the `FilterWanted` with this number. Fields of the same name are echoed."""
 
     mesh: str
     number: int
@@ -71,6 +73,7 @@ class FilterLoaded(Struct, frozen=True):
     fallback: FallbackPolicy = FallbackPolicy.OPEN
     """After an error: the filtering that is in effect instead of the rules."""
     guests: frozenset[IPv6Address] | None = None
+    lists_addresses: bool = False
 
 
 class TunnelsAllowed(Struct, frozen=True):

@@ -112,6 +112,8 @@ class RulesEnforced(Struct, frozen=True):
     """False if it therefore has no tunnels, and can relay for nobody."""
     needs_nftables: bool = False
     """Whether the problem is that nftables is not installed."""
+    lists_addresses: bool = False
+    """Whether the table leaves out a guest who has yet to join."""
 
 
 class DateChanged(Struct, frozen=True):

@@ -23,6 +23,7 @@ from smeg.model.devices import device_list, evictions
 from smeg.model.devices.device_list import Listing
 from smeg.model.devices.numbers import device_addresses
 from smeg.model.membership.annex_table import Annexes, AnnexTable, annexes_with_label
+from smeg.model.membership.guest_members import GuestMembers
 from smeg.model.membership.members import Members
 from smeg.model.membership.precedence import Tenure, tenure_of
 from smeg.model.routes.shares import (
@@ -37,14 +38,16 @@ from smeg.model.routes.sites import Sites
 from smeg.model.settings.dns_records import SubnetHost
 from smeg.model.settings.merged_state import NO_CLOCK
 from smeg.model.settings.settings_in_force import SettingsInForce
+from smeg.model.settings.tags import GUEST, tags_of_device
 from smeg.util.replacing import replace
 
 
-class _HostNumberCache(Struct):
-    """A cache that successive `MeshFacts` share. The result of `HostNumbers.after` does not depend on its starting
+class _SharedCache(Struct):
+    """A cache that successive `MeshFacts` share. The result of each field's `after` does not depend on its starting
     point, so races between threads are harmless."""
 
     numbers: HostNumbers = field(default_factory=HostNumbers)
+    guests: GuestMembers = field(default_factory=GuestMembers)
 
 
 class MeshFacts(Struct, frozen=True, eq=False, dict=True):
@@ -57,8 +60,10 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     """Includes the annexes of former members."""
     wall: int
     """The time by which expiries are judged, in seconds since 1970."""
-    _number_cache: _HostNumberCache = field(default_factory=_HostNumberCache)
+    _cache: _SharedCache = field(default_factory=_SharedCache)
     removed_admins: evictions.RemovedAdmins = ()
+    awaits_guest: bool = False
+    """Whether a guest may appear at any moment, as with an open invitation. Only set while there are no `guests`."""
 
     @classmethod
     def without_documents(cls, mesh: str) -> MeshFacts:
@@ -82,8 +87,8 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def numbers(self) -> HostNumbers:
         """The host numbers (offsets in `network`) that nodes have published. Those in `kept` have lost no conflict."""
-        numbers = self._number_cache.numbers.after(self.members, self.annexes)
-        self._number_cache.numbers = numbers
+        numbers = self._cache.numbers.after(self.members, self.annexes)
+        self._cache.numbers = numbers
         return numbers
 
     @property
@@ -155,6 +160,26 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     def devices(self) -> Mapping[IPv6Address, Listing]:
         """All valid devices by address, each with the peer that serves it now."""
         return device_list.by_address(self.mesh, self.listings, self.members, self.annexes)
+
+    @cached_property
+    def guest_members(self) -> Mapping[NodeKey, IPv6Address]:
+        """The members with the tag `guest`, and their overlay addresses."""
+        guests = self._cache.guests.after(self.members, self.settings)
+        self._cache.guests = guests
+        return guests.addresses
+
+    @cached_property
+    def guests(self) -> frozenset[IPv6Address]:
+        """The overlay addresses of the members and devices with the tag `guest`."""
+        found = set(self.guest_members.values())
+        for address, (peer, device) in self.devices.items():
+            if GUEST in tags_of_device(device.primary_peer or peer, device, self.settings.merged_states):
+                found.add(address)
+        return frozenset(found)
+
+    @property
+    def expects_guests(self) -> bool:
+        return bool(self.guests) or self.awaits_guest
 
     @cached_property
     def device_ipv4(self) -> Mapping[IPv6Address, IPv4Address]:

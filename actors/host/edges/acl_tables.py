@@ -36,7 +36,8 @@ class AclTables:
         for wanted in [self.wanted[mesh] for mesh in meshes if mesh in self.wanted]:
             error = self._tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
             fallback = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
-            out.append(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback, wanted.guests))
+            echoed = wanted.guests, wanted.lists_addresses
+            out.append(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback, *echoed))
         self._changed_meshes.clear()
         return out
 

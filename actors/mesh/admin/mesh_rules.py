@@ -43,7 +43,7 @@ class MeshRules(Behaviour):
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.RulesEnforced):
             report = enforced_rules.encode_report(
-                message.version, message.problem, message.has_tunnels, message.needs_nftables
+                message.version, message.problem, message.has_tunnels, message.needs_nftables, message.lists_addresses
             )
             self._annexes.set(enforced_rules.LABEL, report)
 

@@ -62,14 +62,6 @@ def enforcement_problems(
     return [kind.problem(f"this host {state}{where}, because it cannot {failed}: {error}", nft_remedy(error))]
 
 
-def encode_report(version: int, problem: str, has_tunnels: bool = True, needs_nftables: bool = False) -> bytes:
-    """The annex body. Empty if the mesh has no rules and the host has no problem."""
-    if problem:
-        effects = {"tunnels": has_tunnels, "needs_nftables": needs_nftables}
-        return orjson.dumps({"problem": problem[:MAX_PROBLEM_CHARACTERS], **effects})
-    return orjson.dumps({"version": version}) if version else b""
-
-
 class Report(NamedTuple):
     version: int = 0
     """The version that the member enforces; 0 if it has a problem, or reports nothing."""
@@ -78,6 +70,20 @@ class Report(NamedTuple):
     """False if the problem has cost the member its tunnels."""
     needs_nftables: bool = False
     """Whether it lacks nftables, and so has no tunnels while the mesh has rules or guests."""
+    lists_addresses: bool = False
+    """Whether its loaded table lists single addresses, and so leaves out a guest who has yet to join."""
+
+
+def encode_report(
+    version: int, problem: str, has_tunnels: bool = True, needs_nftables: bool = False, lists_addresses: bool = False
+) -> bytes:
+    """The annex body. Empty if the mesh is open and the host has no problem."""
+    if problem:
+        effects = {"tunnels": has_tunnels, "needs_nftables": needs_nftables}
+        return orjson.dumps({"problem": problem[:MAX_PROBLEM_CHARACTERS], **effects})
+    if lists_addresses:
+        return orjson.dumps({"version": version, "lists_addresses": True})
+    return orjson.dumps({"version": version}) if version else b""
 
 
 class _ReportFields(Struct):
@@ -86,12 +92,13 @@ class _ReportFields(Struct):
     tunnels: bool | None = None
     """Absent up to release 1.9, whose members keep their tunnels."""
     needs_nftables: bool = False
+    lists_addresses: bool = False
 
 
 @reads_json(LABEL, _ReportFields, otherwise=Report())
 def _read(fields: _ReportFields) -> Report:
-    if fields.version:
-        return Report(fields.version)
+    if fields.version or fields.lists_addresses:
+        return Report(fields.version, lists_addresses=fields.lists_addresses)
     problem = short_line(fields.problem, MAX_PROBLEM_CHARACTERS)
     if fields.tunnels is None:
         return Report(problem=problem)

@@ -16,14 +16,16 @@ from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.status.unsupported_members import unsupported_effect
 from smeg.acl.absent_hosts import expired_hosts, with_absent_hosts
 from smeg.acl.access import Access, indexes
-from smeg.acl.differences import Change, differences, format_names, guest_gains
+from smeg.acl.differences import Change, differences, format_names
+from smeg.acl.editing import rules_from
+from smeg.acl.effective_rules import bridged_prefixes, effective_rules
 from smeg.acl.entities import Entity, Kind, known_entities
 from smeg.acl.guests import NON_GUESTS, unsupported_lockout
 from smeg.acl.lockout import Incoming, would_block
 from smeg.acl.name_lookup import Diagnostics
 from smeg.acl.parser import INTERNET, read
 from smeg.acl.rebinding import stale_names
-from smeg.acl.signed_rules import DENY_ALL, NO_RULES, SignedRules, check_proposal, rules_of
+from smeg.acl.signed_rules import NO_RULES, SignedRules, check_proposal, rules_of
 from smeg.acl.users import owner_ids
 from smeg.acl.version_check import base_version_conflict
 from smeg.commands.rules import (
@@ -45,6 +47,7 @@ from smeg.errors import LocalError
 from smeg.model.settings.enforced_rules import read_report
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.model.settings.owners import is_called
+from smeg.model.settings.reaches import as_texts
 from smeg.problems.admin_names import with_admin_names
 from smeg.util.dns_labels import label_or_text
 from smeg.wire.versions import is_unsupported
@@ -78,12 +81,16 @@ class RulesReport:
         """The rules in force, the concurrent versions that lost to them (`lost`), and which members enforce them."""
         signed = rules_of(self._current)
         current = self._current
+        facts = self._view.facts
         entities = self._entities
         expired = expired_hosts(self._view.inventory(self._wall))
         lost = [self._lost_rules(each) for each in self._merged_state.lost]
         # The rules in force may be a re-signed copy. Show who made the original, and when, if its time is known.
         winner = self._merged_state.winner
         original = winner.change if winner is not None and winner.change.at else current
+        unproven: list[str] = []
+        if signed.text is not None:
+            unproven += self._spoofing_warnings(effective_rules(facts, signed).access(entities))
         return {
             "mesh": self._view.reference,
             "version": current.version if current is not None else 0,
@@ -94,11 +101,14 @@ class RulesReport:
             "trial_until": signed.until or None,  # When unconfirmed rules roll back.
             "members": self._enforcement_rows(signed),
             "phones": sum(entity.kind is Kind.DEVICE for entity in entities),  # All devices, not only phones.
-            "unproven": list(self._spoofing_warnings(signed.access(entities))) if signed.text is not None else [],
+            "unproven": unproven,
             "gone": stale_names(signed, (*entities, *expired)),  # Names that are bound to former members.
             "lost_by": [each["by"] for each in lost],
             "lost": lost,
             "owner_ids": owner_ids(signed.names),
+            "default_text": rules_from((NON_GUESTS, *map(str, bridged_prefixes(facts)))),
+            "limits_guests": facts.expects_guests,
+            "reaches": {owner: as_texts(items) for owner, items in sorted(facts.settings.reaches.items())},
         }
 
     def _spoofing_warnings(self, access: Access) -> Iterator[str]:
@@ -159,6 +169,7 @@ class RulesReport:
             "problem": problem,
             "has_tunnels": report.has_tunnels,
             "needs_nftables": report.needs_nftables,
+            "lists_addresses": report.lists_addresses,
         }
 
     def check(
@@ -198,14 +209,13 @@ class RulesReport:
         return self._effect(rules_of(self._merged_state.without_trials().setting), self._entities, connection)
 
     def _effect(self, proposed: SignedRules, entities: Sequence[Entity], connection: Incoming | None) -> CheckedRules:
-        # A node whose database has lost the rules denies all connections.
-        enforced = DENY_ALL if self._view.facts.settings.are_rules_lost else rules_of(self._current)
+        before = effective_rules(self._view.facts)
+        after = effective_rules(self._view.facts, proposed)
         result = self._without_effect(proposed)
         result["blocks_everything"] = proposed.rules is not None and not proposed.rules.allow
-        result["changes"] = _change_rows(differences(enforced, proposed, entities))
-        result["guest_changes"] = _change_rows(guest_gains(enforced, proposed, entities))
+        result["changes"] = _change_rows(differences(before, after, entities))
         if connection and self._view.own:
-            result["ends_connection"] = would_block(connection, self._view.own, enforced, proposed, self._entities)
+            result["ends_connection"] = would_block(connection, self._view.own, before, after, self._entities)
         return result
 
     def _without_effect(self, proposed: SignedRules) -> CheckedRules:

@@ -17,20 +17,18 @@ from actors.control.reports.shared.versions import is_older_than_own
 from actors.control.reports.shared.without_tunnels import lacks_tunnels, notes_on_missing_tunnels
 from actors.control.reports.status.conflicts import conflict_notes, duplicate_name_notes
 from smeg import __version__
-from smeg.acl.signed_rules import SignedRules, rules_of
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.messages import KeysWithoutBackup
 from smeg.messages.paths import NoKeyReason
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.model.settings.tags import GUEST, tags_of_device
 from smeg.paths.choice import Reason
 from smeg.problems.clock_check import utc_time
 from smeg.problems.daemon import OVERLOADED
 from smeg.problems.exits import EXIT_IPV6_ONLY, EXIT_PAUSED
 from smeg.problems.interfaces import FALLBACK_PORT_USED
-from smeg.problems.members import ADMIN_KEY_ONLY_HERE, GUESTS_UNLIMITED, OLDER_VERSION, RULES_UNCONFIRMED
+from smeg.problems.members import ADMIN_KEY_ONLY_HERE, OLDER_VERSION, RULES_UNCONFIRMED
 from smeg.problems.tunnels import (
     MEMBER_UNREACHABLE,
     NO_ML_KEM,
@@ -59,7 +57,6 @@ def general_notes(
         notes += duplicate_name_notes(view, node)
         notes += conflict_notes(view, node)
         notes += _unconfirmed_rules(view)
-        notes += _guest_notes(view, node)
         notes += notes_on_missing_tunnels(view, node)
         notes += _older_versions(view)
     return notes
@@ -158,38 +155,6 @@ def _unconfirmed_rules(view: MeshView) -> Iterator[Problem]:
         until = f"{utc_time(view.rules_trial_until):%Y-%m-%d %H:%M:%S} UTC"
         message = f"the access rules of {view.name} are on trial: unless confirmed, they roll back at {until}"
         yield RULES_UNCONFIRMED.problem(message)
-
-
-def _guest_notes(view: MeshView, node: NodeKey) -> Iterator[Problem]:
-    """Only an admin gets these notes, because nobody else can change the rules."""
-    settings = view.facts.settings
-    if settings.are_rules_lost or node not in view.admin_nodes:
-        return
-    signed = rules_of(settings.rules.setting)
-    cause = _why_guests_are_unlimited(signed, view.name)
-    if not cause:
-        return
-    guests = _guest_names(view)
-    if guests:
-        yield GUESTS_UNLIMITED.problem(f"{cause}: {first_few(guests)}", mesh=view.name)
-
-
-def _why_guests_are_unlimited(signed: SignedRules, mesh: str) -> str:
-    """Empty if they have only the access that rules give them by name."""
-    if signed.text is None:
-        return f"{mesh} has no access rules, so its guests reach everything"
-    if rule := signed.access(()).first_rule_for_all():
-        return f"line {rule.line} of the access rules of {mesh} is for all machines, which includes the guests"
-    return ""
-
-
-def _guest_names(view: MeshView) -> list[str]:
-    settings = view.facts.settings
-    names = [member.record.name for member in view.table.values() if GUEST in settings.tags_of(member)]
-    for peer, device in view.facts.devices.values():
-        if GUEST in tags_of_device(device.primary_peer or peer, device, settings.merged_states):
-            names.append(device.name)
-    return names
 
 
 def _keys_without_backup(views: Collection[MeshView], keys: KeysWithoutBackup) -> Iterator[Problem]:
