@@ -41,8 +41,14 @@ class Machine(Member):
 
     def cli(self, *argv, input=None):
         """The simulator's console takes the place of the control socket."""
-        with patch("smeg.edges.control.send", self._send):
+        with patch("smeg.edges.control.send", self._send), patch("smeg.client.rules_wait.poll_for", self.poll_for):
             return CliRunner().invoke(main, argv, input=input, catch_exceptions=False)
+
+    def poll_for(self, seconds):
+        """Simulated time passes while a command waits."""
+        for _ in range(int(seconds)):
+            yield
+            self.world.run(1)
 
     def _send(self, path, call, timeout):
         arguments = {name: value for name, value in call.arguments.items() if value is not None}
