@@ -46,6 +46,8 @@ _TOPICS_OF_SETTINGS = {
     evictions.PREFIX: Topic.EVICTIONS,
     ipv4.SETTING: Topic.IPV4,
 }
+_TOPICS_OF_FILTER = (Topic.RULES, Topic.TAGS)
+"""The loss of a tag's document can widen access, too: a revoked tag applies again, or a guest is none any more."""
 
 
 class Recovery:
@@ -103,7 +105,7 @@ class Recovery:
         if documents is not self._computed_for:
             self._computed_for = documents
             self._update_manifest(documents)
-            self._loss = self._current_loss(documents)
+            self._loss = self._current_loss()
             self._store.repair.is_intact = self._loss is None
 
     def _update_manifest(self, documents: Mapping[NodeKey, AdminDocument]) -> None:
@@ -116,26 +118,24 @@ class Recovery:
             self._missing = tuple(each for each in self._missing if each.topic is not Topic.RULES)
         self._missing = tuple(filter(self._is_missing, self._missing))
 
-        are_rules_lost = any(each.topic is Topic.RULES for each in self._missing)
+        is_filter_lost = any(each.topic in _TOPICS_OF_FILTER for each in self._missing)
         are_losses_unknown = manifest.was_damaged and manifest.entries is None
         are_rules_present = any(each is not None and each.value for each in (rules.setting, permanent_rules))
         self._manifest = replace(
             manifest,
             entries=None if are_losses_unknown else (*self._missing, *_entries(documents)),
             rules_version=max(manifest.rules_version, rules.highest_number),
-            has_rules=are_rules_present or (manifest.has_rules and are_rules_lost),
+            has_rules=are_rules_present or _names_guests(documents) or (manifest.has_rules and is_filter_lost),
         )
 
-    def _current_loss(self, documents: Mapping[NodeKey, AdminDocument]) -> Loss | None:
+    def _current_loss(self) -> Loss | None:
         if self._manifest.entries is None:  # The database was damaged before it had a manifest.
             return Loss(topics=None, denies_all=True)
         lost = {each.topic for each in self._missing}
         if not lost and not self._manifest.was_damaged:
             return None
 
-        # A revoked tag applies again if only the document that granted it is left.
-        has_stale_tags = Topic.TAGS in lost and Topic.TAGS in map(_topic, documents.values())
-        denies_all = self._manifest.has_rules and (Topic.RULES in lost or has_stale_tags)
+        denies_all = self._manifest.has_rules and not lost.isdisjoint(_TOPICS_OF_FILTER)
         topics = tuple(topic for topic in Topic if topic in lost)
         is_only_of_manifest = self._manifest.was_lost and not lost
         return Loss(topics, denies_all, is_only_of_manifest)
@@ -204,10 +204,11 @@ class Recovery:
             since = max(wall, self._manifest.tokens_since)
             self._set_manifest(replace(self._manifest, was_damaged=False, was_lost=False, tokens_since=since))
 
+        rules = merged_state_of(enforced_rules.SETTING, self._store.replica.admin_documents.values()).setting
         result = AcceptedLoss(
             lost=loss.in_words() if loss is not None else "",
             tokens_since=self._manifest.tokens_since or None,
-            has_rules=self._manifest.has_rules,
+            has_rules=rules is not None and bool(rules.value),
             changed=loss is not None,
         )
         self._saved = self._manifest
@@ -230,6 +231,13 @@ def _entries(documents: Mapping[NodeKey, AdminDocument]) -> Iterator[ManifestEnt
         topic = _topic(document)
         if topic is not None:
             yield ManifestEntry(key, document.serial, topic, document.token)
+
+
+def _names_guests(documents: Mapping[NodeKey, AdminDocument]) -> bool:
+    """Whether any stored version of tags grants or revokes `guest`. This is much cheaper than merging them all."""
+    parts = (each for each in documents.values() if isinstance(each, SettingPart))
+    quoted = f'"{tags.GUEST}"'.encode()
+    return any(each.setting.startswith(tags.PREFIX) and quoted in each.value for each in parts)
 
 
 def _topic(document: AdminDocument) -> Topic | None:

@@ -11,7 +11,7 @@ commands behind it would be refused anyway.
 
 from __future__ import annotations
 
-from actors.mesh.admin import admins, evicting, forgetting, invitations, ipv4_setting, owned_machines
+from actors.mesh.admin import admins, evicting, forgetting, invitations, ipv4_setting, owned_machines, reach_commands
 from actors.mesh.admin.dns_records import DnsRecordCommands
 from actors.mesh.behaviours import Behaviours
 from actors.mesh.command_handlers import handler_for
@@ -24,7 +24,7 @@ from smeg.errors import LocalError
 from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
-HANDLER_MODULES = (admins, evicting, forgetting, invitations, ipv4_setting, owned_machines)
+HANDLER_MODULES = (admins, evicting, forgetting, invitations, ipv4_setting, owned_machines, reach_commands)
 """Imported only to register their handlers. `behaviours.py` imports the other modules with handlers."""
 MAX_WAITING = 256
 

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from smeg.acl.parser import canonical_name
 from smeg.acl.services import EVERYTHING, Services, read_service, union
 from smeg.errors import LocalError
+from smeg.model.settings.reaches import ReachItem
 from smeg.util.notation import short_repr
 
 
@@ -19,6 +20,14 @@ class Reach(NamedTuple):
     @property
     def services(self) -> Services:
         return union(service for port in self.ports for service in read_service(port)) or EVERYTHING
+
+
+def services_of(item: ReachItem) -> Services:
+    """Empty for a port that this release cannot read."""
+    try:
+        return read_service(item.port) if item.port else EVERYTHING
+    except ValueError:
+        return ()
 
 
 def read_reach(text: str) -> Reach:

@@ -8,9 +8,9 @@ from typing import NamedTuple
 import orjson
 
 from smeg.acl.absent_hosts import with_absent_hosts
-from smeg.acl.entities import as_network, known_entities
-from smeg.acl.reach import Reach
-from smeg.acl.services import format_services, read_service
+from smeg.acl.entities import Entity, as_network, host_name_resolver, known_entities
+from smeg.acl.reach import Reach, services_of
+from smeg.acl.services import format_services, intersection, read_service, without
 from smeg.acl.signed_rules import NO_RULES, CheckedRules, SignedRules, check, rules_of
 from smeg.acl.users import PREFIX as USER
 from smeg.acl.users import owner_ids
@@ -49,6 +49,29 @@ def bind_reach(inventory: Inventory, owner_id: str, wanted: Sequence[Reach], mes
     items = frozenset(replace(bound[each.destination], port=port) for each in wanted for port in _ports(each))
     hint = "if that is a mistake, run `smeg-cli revoke --owner NAME --reach DEST`"
     return BoundReach(items, [Problem("rules-warning", message, hint) for _, message in checked.warnings])
+
+
+def without_items(items: frozenset[ReachItem], unwanted: Mapping[str, Reach], hosts: Sequence[Entity]) -> BoundReach:
+    """Remove the items that `unwanted` covers, which is keyed by the text as typed. A machine has the name under which
+    it was granted, and its present one among `hosts`. Raises `LocalError` for only some ports of an item."""
+    resolver = host_name_resolver(hosts)
+    removed: set[ReachItem] = set()
+    split: dict[ReachItem, str] = {}
+    warnings = []
+    for text, reach in unwanted.items():
+        ids = {host.id for host in resolver.meanings(reach.destination) if host is not None}
+        same = [each for each in items if reach.destination in (each.destination, each.name) or ids & set(each.ids)]
+        covered = {each for each in same if not without(services_of(each), reach.services)}
+        split |= {each: text for each in same if intersection(services_of(each), reach.services)}
+        removed |= covered
+        if not covered:
+            message = f"{text} is not an item of this reach, so nothing is revoked for it"
+            warnings.append(Problem("not-in-reach", message, "give an item as `smeg-cli owners` shows it"))
+
+    if wider := min(split.keys() - removed, default=None):
+        message = f"nothing was changed: {split[wider]} is only a part of {wider}"
+        raise LocalError("bad-argument", message, f"revoke {wider}, then grant what may stay")
+    return BoundReach(items - removed, warnings)
 
 
 def _check_as_rule(inventory: Inventory, names: Collection[str], in_force: SignedRules) -> CheckedRules:

@@ -1,4 +1,4 @@
-"""Implements the REST operations that list people, and extend a person's access."""
+"""Implements the REST operations that list people, extend a person's access, and change her reach."""
 
 from __future__ import annotations
 
@@ -8,10 +8,12 @@ from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
+from smeg.client import people
 from smeg.client.owners import access_of
 from smeg.client.people import ExtendedOwner, People, extend_access, list_people
 from smeg.commands.declaration import Http
 from smeg.commands.invitations import Lasts
+from smeg.commands.owners import ChangedReach, ReachChange
 from smeg.commands.values import Constraints, InMesh
 
 router = APIRouter()
@@ -37,3 +39,15 @@ def extend_owner(daemon: Daemon, arguments: ExtendOwnerRequest) -> ExtendedOwner
     access = access_of(daemon.ask, arguments["mesh"], arguments["owner"])
     from_expiry = arguments.get("from_expiry", False)
     return extend_access(daemon.ask, arguments["mesh"], access, arguments["lasts"], from_expiry=from_expiry)
+
+
+@operation(router, Http("POST /meshes/{mesh}/owners/{owner}/grants"))
+def grant_reach(daemon: Daemon, arguments: ReachChange) -> ChangedReach:
+    """Add destinations to the reach of a guest. Needs an admin key on this node, and 2.0 on all members."""
+    return people.grant_reach(daemon.ask, arguments)
+
+
+@operation(router, Http("POST /meshes/{mesh}/owners/{owner}/revocations"))
+def revoke_reach(daemon: Daemon, arguments: ReachChange) -> ChangedReach:
+    """Remove destinations from the reach of a guest. One without ports stands for all of its ports."""
+    return people.revoke_reach(daemon.ask, arguments)

@@ -1,17 +1,25 @@
-"""Finds and ends all access of one person: her members, devices, tokens and admin roles."""
+"""Finds and ends all access of one person: her members, devices, tokens, admin roles and reach."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple, TypedDict
 
-from smeg.acl.guest_rule import Line, lines_naming
+from smeg.acl.mentions import mentions
 from smeg.client.inviting import fetch_tokens
 from smeg.commands.admins import ADMIN_LIST, ADMIN_REMOVE, AdminRow, RemovedAdmin
 from smeg.commands.declaration import Ask
 from smeg.commands.invitations import CANCEL_TOKEN
 from smeg.commands.members import EVICT, Evicted
-from smeg.commands.owners import OWNED_MACHINES, OwnedMachine, OwnedMachines, OwnedRole, OwnedToken
+from smeg.commands.owners import (
+    END_REACH,
+    OWNED_MACHINES,
+    OwnedMachine,
+    OwnedMachines,
+    OwnedReach,
+    OwnedRole,
+    OwnedToken,
+)
 from smeg.commands.rules import RULES
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem, suppress_codes
@@ -25,6 +33,11 @@ class RuleLine(TypedDict):
     text: str
 
 
+class NamingLine(RuleLine):
+    advice: str
+    """How to take the person out of this line, without changing the access of others."""
+
+
 class EvictedMachines(Changed):
     evictions: list[Evicted]
     failures: list[ProblemRow]
@@ -36,8 +49,10 @@ class EvictedOwner(EvictedMachines):
     cancelled_tokens: list[str]
     removed_admins: list[RemovedAdmin]
     """The admin roles that no eviction has ended, such as that of a machine which has another owner now."""
-    rules: list[RuleLine]
-    """The access rules that name this person. They stay."""
+    ended_reach: list[str]
+    """The destinations that this person could reach as a guest."""
+    rules: list[NamingLine]
+    """The lines of the access rules that name this person. They stay."""
 
 
 class OwnerAccess(NamedTuple):
@@ -45,6 +60,7 @@ class OwnerAccess(NamedTuple):
     machines: list[OwnedMachine]
     tokens: list[OwnedToken]
     admin_roles: Sequence[OwnedRole] = ()
+    reach: OwnedReach | None = None
 
 
 def list_owned(ask: Ask, mesh: str) -> OwnedMachines:
@@ -59,9 +75,11 @@ def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
     machines = [row for row in listed["machines"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
     tokens = [row for row in listed["tokens"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
     roles = [row for row in listed["admin_roles"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
+    reaches = [row for row in listed["reaches"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
 
     # For each matching owner, something of hers by which the user can tell her from a namesake.
-    examples = {row["owner_id"]: f"the token {row['id']}" for row in tokens}
+    examples = {row["owner_id"]: "a reach" for row in reaches}
+    examples |= {row["owner_id"]: f"the token {row['id']}" for row in tokens}
     examples |= {row["owner_id"]: row["name"] for row in roles}
     examples |= {row["owner_id"]: row["name"] for row in machines}
     if not examples:
@@ -72,31 +90,41 @@ def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
         if any(id_.startswith(SIGNED_IN) for id_ in examples):
             hint += f"; {WHO_IS_WHO}"
         raise LocalError("ambiguous-owner", f"several people are called {name}", hint)
-    return OwnerAccess(next(iter(examples)), machines, tokens, roles)
+    return OwnerAccess(next(iter(examples)), machines, tokens, roles, reaches[0] if reaches else None)
 
 
-def rule_lines(lines: Iterable[Line]) -> list[RuleLine]:
-    return [{"line": each.number, "text": each.text} for each in lines]
+def rule_lines(lines: Iterable[tuple[int, str]]) -> list[RuleLine]:
+    return [{"line": number, "text": text} for number, text in lines]
 
 
-def rules_naming(ask: Ask, mesh: str, access: OwnerAccess) -> list[RuleLine]:
-    """The access rules that name this person. Raises `LocalError`."""
-    held: list[OwnedMachine | OwnedToken | OwnedRole] = [*access.machines, *access.tokens, *access.admin_roles]
+def rules_naming(ask: Ask, mesh: str, access: OwnerAccess) -> list[NamingLine]:
+    """The lines of the access rules that name this person. Raises `LocalError`."""
+    held: list[OwnedMachine | OwnedToken | OwnedRole | OwnedReach] = [*access.machines, *access.tokens]
+    held += [*access.admin_roles, *filter(None, [access.reach])]
     names = {f"tag:{access.id}", *(f"user:{each['owner']}" for each in held)}
     text = ask(RULES({"mesh": mesh}))["text"]
-    return rule_lines(lines_naming(text, names)) if text else []
+    found = mentions(text, names) if text else []
+    return [{"line": each.line, "text": each.text, "advice": each.advice} for each in found]
 
 
-def remaining_rules(lines: Iterable[RuleLine]) -> Iterator[Problem]:
+def remaining_rules(lines: Iterable[NamingLine]) -> Iterator[Problem]:
     for each in lines:
         message = f"line {each['line']} of the rules stays, also for a later owner of that name: {each['text']}"
-        yield Problem("rule-remains", message, "remove it with `smeg-cli rules edit`")
+        yield Problem("rule-remains", message, f"{each['advice']}, with `smeg-cli rules edit`")
 
 
 def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> EvictedOwner:
-    """Cancel a person's tokens, and then evict her machines, also one that has joined meanwhile."""
-    cancelled = []
+    """End a person's reach, cancel her tokens, and then evict her machines, also one that has joined meanwhile."""
     failures = []
+    ended_reach = []
+    if access.reach is not None:
+        try:
+            ask(END_REACH({"mesh": mesh, "owner": access.id}))
+            ended_reach = access.reach["reach"]
+        except LocalError as error:
+            failures.append(failure_row("the reach", error))
+
+    cancelled = []
     for token in access.tokens:
         try:
             cancelled.append(ask(CANCEL_TOKEN({"mesh": mesh, "token": token["id"]}))["id"])
@@ -123,8 +151,15 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
         result["warnings"].append(problem_row(error.problem))
     result["warnings"] += map(problem_row, remaining_rules(rules))
 
-    changed = result["changed"] or bool(cancelled or removed)
-    return {**result, "cancelled_tokens": cancelled, "removed_admins": removed, "rules": rules, "changed": changed}
+    changed = result["changed"] or bool(cancelled or removed or ended_reach)
+    return {
+        **result,
+        "cancelled_tokens": cancelled,
+        "removed_admins": removed,
+        "ended_reach": ended_reach,
+        "rules": rules,
+        "changed": changed,
+    }
 
 
 def _remaining_roles(ask: Ask, mesh: str, access: OwnerAccess) -> Iterator[tuple[AdminRow, str]]:

@@ -1,4 +1,4 @@
-"""Lists the people who own machines or tokens, and extends a person's access."""
+"""Lists the people who own machines or tokens, and extends a person's access or changes her reach."""
 
 from __future__ import annotations
 
@@ -6,10 +6,18 @@ import time
 from collections import Counter, defaultdict
 from typing import TypedDict
 
-from smeg.client.owners import OwnerAccess, failure_row, list_owned
+from smeg.client.owners import OwnerAccess, access_of, failure_row, list_owned
 from smeg.commands.admins import GRANT
 from smeg.commands.declaration import Ask
-from smeg.commands.owners import OwnedMachine, OwnedRole, OwnedToken
+from smeg.commands.owners import (
+    GRANT_REACH,
+    REVOKE_REACH,
+    ChangedReach,
+    OwnedMachine,
+    OwnedRole,
+    OwnedToken,
+    ReachChange,
+)
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.crdt.inventory import State
 from smeg.errors import LocalError, Problem
@@ -32,6 +40,8 @@ class PersonRow(TypedDict):
     """The earliest expiry that lies ahead, in seconds since 1970. Invitations count only while she has no machine."""
     admin_roles: list[OwnedRole]
     """The machines that were admins while this person owned them, and still are."""
+    reach: list[str]
+    """The destinations to which her guest machines may connect, besides those that rules give them."""
 
 
 class People(TypedDict):
@@ -48,7 +58,7 @@ class ExtendedOwner(Changed):
 
 
 def list_people(ask: Ask, mesh: str) -> People:
-    """A row for each person who owns a machine, an invitation or an admin role, sorted by title."""
+    """A row for each person who owns a machine, an invitation, an admin role or a reach, sorted by title."""
     listed = list_owned(ask, mesh)
     now = time.time()
 
@@ -56,7 +66,8 @@ def list_people(ask: Ask, mesh: str) -> People:
     machines: defaultdict[str, list[OwnedMachine]] = defaultdict(list)
     tokens: defaultdict[str, list[OwnedToken]] = defaultdict(list)
     roles: defaultdict[str, list[OwnedRole]] = defaultdict(list)
-    names = {}
+    reaches = {each["owner_id"]: each["reach"] for each in listed["reaches"]}
+    names = {each["owner_id"]: each["owner"] for each in listed["reaches"]}
     for role in listed["admin_roles"]:
         roles[role["owner_id"]].append(role)
         names[role["owner_id"]] = role["owner"]
@@ -86,6 +97,7 @@ def list_people(ask: Ask, mesh: str) -> People:
             "tags": sorted({tag for each in held for tag in ordinary_tags(each["tags"])}),
             "next_expiry": min((ends for ends in expiries if ends and ends > now), default=None),
             "admin_roles": roles[id_],
+            "reach": reaches.get(id_, []),
         }
 
     rows = [row(id_, name) for id_, name in names.items()]
@@ -100,6 +112,16 @@ def _marked_if_expired(machine: OwnedMachine, now: float) -> OwnedMachine:
 
 def has_departed(machine: OwnedMachine) -> bool:
     return State(machine.get("state", State.PRESENT)).is_departed
+
+
+def grant_reach(ask: Ask, change: ReachChange) -> ChangedReach:
+    owner = access_of(ask, change["mesh"], change["owner"])
+    return ask(GRANT_REACH({"mesh": change["mesh"], "owner": owner.id, "reach": change["reach"]}))
+
+
+def revoke_reach(ask: Ask, change: ReachChange) -> ChangedReach:
+    owner = access_of(ask, change["mesh"], change["owner"])
+    return ask(REVOKE_REACH({"mesh": change["mesh"], "owner": owner.id, "reach": change["reach"]}))
 
 
 def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int, *, from_expiry: bool = False) -> ExtendedOwner:

@@ -1,9 +1,9 @@
-"""Declares the query for the machines that belong to a person."""
+"""Declares the query for the machines that belong to a person, and the commands that change her reach."""
 
-from typing import NotRequired, TypedDict
+from typing import Annotated, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command
-from smeg.commands.values import InMesh
+from smeg.commands.values import Changed, Constraints, InMesh, ProblemRow
 
 
 class OwnedMachinesRequest(InMesh):
@@ -55,16 +55,57 @@ class OwnedRole(TypedDict):
     owner_id: str
 
 
+class OwnedReach(TypedDict):
+    owner: str
+    owner_id: str
+    reach: list[str]
+    """All destinations to which this person's guest machines may connect, besides those that rules give them."""
+
+
 class OwnedMachines(TypedDict):
     machines: list[OwnedMachine]
     """A machine with concurrent owners is listed for each of them."""
     tokens: list[OwnedToken]
     admin_roles: list[OwnedRole]
     """With `departed`: the admin roles of machines that this person owned, and that have joined again without her."""
+    reaches: list[OwnedReach]
+    """With `departed`: each reach that is not empty, also of a person who has no machine any more."""
 
 
 OWNED_MACHINES = Command(
     "owned-machines", OwnedMachinesRequest, OwnedMachines,
     "The members and devices that have an owner, including expired, hidden and forgotten ones.",
     actor="mesh", requires=("documents",),
+)  # fmt: skip
+
+
+class OfOwner(InMesh):
+    owner: Annotated[str, Constraints("name or id", example="priya")]
+
+
+class ReachChange(OfOwner):
+    reach: Annotated[list[str], Constraints(low=1, high=64, example=["nas:ssh"])]
+    """Destinations: `nas` for all ports, `nas:ssh`, `tag:web:80,443` or `192.168.1.0/24:53/udp`."""
+
+
+class GrantReachRequest(ReachChange):
+    meshes: NotRequired[dict[str, str]]
+    """The names of this node's meshes by id, which a reach may name. The Node actor adds them."""
+
+
+class ChangedReach(OwnedReach, Changed):
+    warnings: list[ProblemRow]
+
+
+GRANT_REACH = Command(
+    "grant-reach", GrantReachRequest, ChangedReach, "Add destinations to the reach of a guest.",
+    actor="mesh", effect="update", requires=("members", "documents"),
+)  # fmt: skip
+REVOKE_REACH = Command(
+    "revoke-reach", ReachChange, ChangedReach, "Remove destinations from the reach of a guest.",
+    actor="mesh", effect="update", requires=("documents",),
+)  # fmt: skip
+END_REACH = Command(
+    "end-reach", OfOwner, ChangedReach, "Remove all destinations from the reach of a guest.",
+    actor="mesh", effect="update", requires=("documents",),
 )  # fmt: skip

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from smeg.errors import Problem
-from smeg.problems import daemon, exits, host, interfaces, members, names, routes, tunnels
+from smeg.problems import daemon, exits, guests, host, interfaces, members, names, routes, tunnels
 from smeg.problems.kind import ProblemKind, Severity
 
 _SUBJECTS = {
@@ -13,6 +13,7 @@ _SUBJECTS = {
     "The host": host,
     "The daemon": daemon,
     "Membership": members,
+    "Guests": guests,
     "Tunnels": tunnels,
     "Routes and shared subnets": routes,
     "Exits": exits,

@@ -12,6 +12,7 @@ from smeg.acl.reach_binding import BoundReach, bind_reach
 from smeg.errors import LocalError, Problem
 from smeg.model.settings import reaches
 from smeg.model.settings.reaches import MAX_ITEMS, ReachItem
+from smeg.util.replacing import replace
 
 
 class SignedReach(NamedTuple):
@@ -35,6 +36,26 @@ def sign_reach(context: MeshContext, owner_id: str, texts: Sequence[str], meshes
     """Sign the result of `check_reach`. Raises `LocalError`."""
     items, warnings = check_reach(context, owner_id, texts, meshes)
     return SignedReach(sign_items(context, owner_id, items), warnings, items)
+
+
+def end_stale_reach(context: MeshContext, owner_id: str) -> tuple[bytes, ...]:
+    """End the reach of a person whose access has ended, before a machine is given to a person of that name."""
+    if not current_reach(context, owner_id) or _has_access(context, owner_id):
+        return ()
+    return sign_items(context, owner_id, frozenset())
+
+
+def rebound_reaches(context: MeshContext, old_id: str, new_id: str) -> dict[str, frozenset[ReachItem]]:
+    """By owner id, each reach that names the machine with `old_id`, bound to `new_id` instead."""
+
+    def rebound(item: ReachItem) -> ReachItem:
+        return replace(item, ids=tuple(new_id if each == old_id else each for each in item.ids))
+
+    found = {}
+    for owner_id, items in context.facts.settings.reaches.items():
+        if any(old_id in item.ids for item in items):
+            found[owner_id] = frozenset(map(rebound, items))
+    return found
 
 
 def current_reach(context: MeshContext, owner_id: str) -> frozenset[ReachItem]:

@@ -1,4 +1,4 @@
-"""Lists the machines, tokens and admin roles that have an owner, from the inventory of access."""
+"""Lists the machines, tokens, admin roles and reaches that have an owner, from the inventory of access."""
 
 from __future__ import annotations
 
@@ -13,12 +13,14 @@ from smeg.commands.owners import (
     OwnedMachine,
     OwnedMachines,
     OwnedMachinesRequest,
+    OwnedReach,
     OwnedRole,
     OwnedToken,
 )
 from smeg.crdt.inventory import DeviceEntry, Entry, Inventory, NodeEntry
 from smeg.documents.addresses import node_id
 from smeg.model.settings.owners import owners_of
+from smeg.model.settings.reaches import as_texts
 
 
 @handles(OWNED_MACHINES)
@@ -27,9 +29,10 @@ def owned_machines(context: MeshContext, arguments: OwnedMachinesRequest) -> Cha
     wanted = arguments.get("owner")
     rows = _rows(context, wanted, arguments.get("departed", False))
     machines = sorted(rows, key=lambda row: (row["name"], row["id"]))
-    response = OwnedMachines(machines=machines, tokens=[], admin_roles=[])
+    response = OwnedMachines(machines=machines, tokens=[], admin_roles=[], reaches=[])
     if arguments.get("departed"):
         response["admin_roles"] = [row for row in _former_owners_roles(inventory) if wanted in (None, row["owner_id"])]
+        response["reaches"] = [row for row in _reach_rows(inventory) if wanted in (None, row["owner_id"])]
     if arguments.get("tokens"):
         response["tokens"] = [row for row in _token_rows(context) if wanted in (None, row["owner_id"])]
     return Change(response=response)
@@ -39,6 +42,12 @@ def _token_rows(context: MeshContext) -> Iterator[OwnedToken]:
     for token in sorted(context.inventory.open_tokens(context.wall()), key=lambda token: token.id):
         for owner in owners_of(token.tags):
             yield OwnedToken(id=token.id, owner=owner.name, owner_id=owner.id, tags=sorted(token.tags), ends=token.ends)
+
+
+def _reach_rows(inventory: Inventory) -> Iterator[OwnedReach]:
+    for owner_id, items in sorted(inventory.facts.settings.reaches.items()):
+        for owner in inventory.owners_in([owner_id]):
+            yield OwnedReach(owner=owner.name, owner_id=owner.id, reach=as_texts(items))
 
 
 def _former_owners_roles(inventory: Inventory) -> Iterator[OwnedRole]:

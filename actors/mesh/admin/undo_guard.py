@@ -27,7 +27,7 @@ from smeg.documents.restrictions import NO_ACCESS, Restriction, write_restrictio
 from smeg.documents.version_vectors import has_seen
 from smeg.errors import Problem
 from smeg.model.devices.details import AdminAction
-from smeg.model.settings import restrictions, tags
+from smeg.model.settings import reaches, restrictions, tags
 from smeg.model.settings.owners import ordinary_tags, owner_of
 from smeg.model.settings.setting_versions import vector_of
 from smeg.util.notation import first_few
@@ -75,6 +75,7 @@ class UndoGuard:
         self._check_admins()
         self._check_tokens()
         self._check_rules()
+        self._check_reaches()
         self._report_removed(uncertified)
 
     def _stays(self, admin: bytes, document: bytes) -> bool:
@@ -280,6 +281,24 @@ class UndoGuard:
         elif old != new:
             message = "the earlier access rules apply again" if new else "the mesh has no access rules any more"
             self.warnings.append(Problem("access-restored", message, hint))
+
+    def _check_reaches(self) -> None:
+        """A reach whose earlier value is lost keeps only the items that it has with and without the undone changes."""
+        for setting in sorted(filter(reaches.owner_in, self._old.merged_states)):
+            person = reaches.person_in(setting)
+            state = self._new.merged_state(setting)
+            old = reaches.reach_of(self._old.merged_state(setting))
+            new = reaches.reach_of(state)
+            if self._is_lost(setting):
+                self._sign(setting, reaches.next_value(state, old & new))
+                kept = ", ".join(reaches.as_texts(old & new)) or "nothing"
+                hint = f"add to it with `smeg-cli grant {self._mesh} --owner {person} --reach DEST`"
+                self.warnings.append(
+                    Problem("value-lost", f"the earlier reach of {person} is lost, so it is: {kept}", hint)
+                )
+            elif gains := reaches.as_texts(new - old):
+                message = f"the reach of {person} gets back {', '.join(gains)}"
+                self._warn(message, f"revoke {self._mesh} --owner {person} --reach DEST")
 
     def _sign(self, setting: str, value: bytes) -> None:
         signed = self._context.setting_signer.sign_change(self._old.merged_state(setting), lambda _: value)

@@ -1,7 +1,7 @@
-"""Carries a device's IPv4 address, tags, end and access rules over to its new key, for `smeg-cli device renew`.
+"""Carries a device's IPv4 address, tags, end, rules and reaches over to its new key, for `smeg-cli device renew`.
 
 Admins sign tags and rules for a device's key, so that no peer can transfer them to another device. Therefore only an
-admin can renew a device that has tags or an end, or that the rules name.
+admin can renew a device that has tags or an end, or that the rules or a guest's reach name.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from ipaddress import IPv6Network
 
+from actors.mesh.admin.guest_reach import rebound_reaches, sign_items
 from actors.mesh.context import MeshContext
 from actors.mesh.devices.device_identity import change_tags, with_address
 from smeg.acl.signed_rules import SignedRules, pack, rules_of
@@ -59,18 +60,21 @@ def _tags_of(context: MeshContext, peer: NodeKey, device: Device) -> frozenset[s
 def carry_over(
     context: MeshContext, old: Device, new: Device, new_tags: Iterable[str], peer: NodeKey | None = None
 ) -> tuple[bytes, ...]:
-    """The documents that move the tags, the end and the rules to the new key. The device's `peer` is by default this
-    node. Raises `LocalError`."""
+    """The documents that move the tags, the end, the rules and the reaches to the new key. The device's `peer` is by
+    default this node. Raises `LocalError`."""
     peer = peer or context.directory.own
     old_tags = _tags_of(context, peer, old)
     rules = _rules_with_new_key(context, old, new)
     restriction = context.facts.settings.restriction_of_device(old)
-    needs_signature = old_tags or rules is not None or restriction != NO_RESTRICTION
+    reaches = rebound_reaches(context, wireguard_text(old.wireguard), wireguard_text(new.wireguard))
+    needs_signature = old_tags or rules is not None or reaches or restriction != NO_RESTRICTION
     if needs_signature and not context.authority.is_admin():
         if old_tags:
             what = "its tags"
         elif rules is not None:
             what = "the rules that name it"
+        elif reaches:
+            what = "its place in the reach of guests"
         else:
             what = "its expiry"
         message = f"nothing was changed: {old.name} would lose {what}, because this node is not an admin"
@@ -87,6 +91,8 @@ def carry_over(
     if rules is not None:
         state = context.directory.setting(SETTING)
         documents += context.setting_signer.sign_change(state, lambda number: pack(rules.numbered(number))).documents
+    for owner_id, items in reaches.items():
+        documents += sign_items(context, owner_id, items)
     return tuple(dict.fromkeys(documents))
 
 

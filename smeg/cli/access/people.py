@@ -19,7 +19,7 @@ from smeg.commands.values import NEVER
 @mesh_argument
 @with_settings
 def owners(settings: CliSettings, mesh: str) -> None:
-    """List people with their machines, invitations and next expiry.
+    """List people with their machines, invitations, next expiry and reach.
 
     A machine gets its owner from --owner, or by single sign-on: see `smeg-cli manual sso`.
     """
@@ -28,7 +28,7 @@ def owners(settings: CliSettings, mesh: str) -> None:
 
 def _show_people(people: People) -> None:
     if people["owners"]:
-        headings = "NAME", "MACHINES", "DEVICES", "INVITED", "TAGS", "NEXT EXPIRY", "SIGNS IN"
+        headings = "NAME", "MACHINES", "DEVICES", "INVITED", "TAGS", "NEXT EXPIRY", "SIGNS IN", "REACH"
         show_table(headings, [_cells(person) for person in people["owners"]])
     else:
         report("note", "no machine belongs to a person yet; `invite`, `device add` and `grant` take --owner NAME")
@@ -45,6 +45,7 @@ def _cells(person: PersonRow) -> tuple[str, ...]:
         ", ".join(person["tags"]),
         local_time(person["next_expiry"]),
         "yes" if person["signs_in"] else "no",
+        ", ".join(person["reach"]),
     )
 
 

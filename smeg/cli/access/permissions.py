@@ -1,4 +1,5 @@
-"""Implements `smeg-cli grant` and `revoke`, which change the permissions, ACL tags and expiry of a member."""
+"""Implements `smeg-cli grant` and `revoke`, which change the permissions, ACL tags and expiry of a member, or the
+reach of a guest."""
 
 from __future__ import annotations
 
@@ -10,19 +11,21 @@ from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.membership.removal_warnings import report_cancelled_tokens, warn_of_lost_devices
 from smeg.cli.network_parameters import owner_option, prefix, tag
 from smeg.cli.output import local_time, name_and_id
-from smeg.cli.parameters import NODE, mesh_argument
+from smeg.cli.parameters import NODE, ReplaceableArgument, mesh_argument
 from smeg.cli.program import report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.people import grant_reach, revoke_reach
 from smeg.client.removal_impact import removal_warnings
 from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
 from smeg.commands.members import RoleName
+from smeg.commands.owners import ChangedReach, ReachChange
 from smeg.model.devices.device_list import NEVER
 from smeg.model.settings.owners import ordinary_tags, owner_of
 
 
 @click.command()
 @mesh_argument
-@click.argument("node", type=NODE)
+@click.argument("node", type=NODE, cls=ReplaceableArgument, replaced_by="reach")
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A subnet that NODE may share or advertise; can be repeated.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="Allow NODE to be an exit node.")
@@ -31,6 +34,8 @@ from smeg.model.settings.owners import ordinary_tags, owner_of
 @click.option("--lasts", type=LASTS,
               help="End the access of NODE after this time, such as 30d or 6mo, on a date, or `never`.")  # fmt: skip
 @owner_option
+@click.option("--reach", multiple=True, metavar="NAME[:PORTS]",
+              help="Instead of NODE: let the guest --owner reach this, such as nas:ssh; can be repeated.")  # fmt: skip
 @with_settings
 def grant(
     settings: CliSettings,
@@ -42,13 +47,20 @@ def grant(
     tags: tuple[str, ...],
     lasts: int | None = None,
     owner: str | None = None,
+    reach: tuple[str, ...] = (),
 ) -> None:
     """Give a member tags or permissions, or set when its access ends.
 
     Run this on an admin. NODE keeps its address and its tunnels. If NODE is offline, new permissions apply when it is
     back. Tags and --lasts apply at once, also to a device. An expired member that is extended reconnects by itself.
     An earlier expiry cancels the token of NODE, if that has uses left and gives longer access.
+
+    With --owner and --reach, and without NODE, it adds to the reach of all guest machines of that person.
     """
+    if reach:
+        change = _reach_change(mesh, owner, reach, node or prefixes or exit_ or role or tags or lasts)
+        settings.show(grant_reach(settings.ask, change), _show_reach)
+        return
     if not (prefixes or exit_ or role or tags or lasts or owner):
         raise click.UsageError("say what to allow: --prefix, --exit, --role, --tag, --owner or --lasts")
     node = confirm_id_prefix(settings, mesh, node, "Grant this to {}", devices=True)
@@ -67,12 +79,14 @@ def grant(
 
 @click.command()
 @mesh_argument
-@click.argument("node", type=NODE)
+@click.argument("node", type=NODE, cls=ReplaceableArgument, replaced_by="reach")
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A subnet that NODE may no longer share or advertise.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="NODE may no longer be an exit node.")
 @click.option("--tag", "tags", type=tag, multiple=True, help="A tag to remove.")
 @click.option("--owner", metavar="NAME", help="NODE no longer belongs to this person.")
+@click.option("--reach", multiple=True, metavar="NAME[:PORTS]",
+              help="Instead of NODE: remove this from the reach of the guest --owner; can be repeated.")  # fmt: skip
 @with_settings
 def revoke(
     settings: CliSettings,
@@ -82,12 +96,19 @@ def revoke(
     exit_: bool,
     tags: tuple[str, ...],
     owner: str | None = None,
+    reach: tuple[str, ...] = (),
 ) -> None:
     """Revoke tags or permissions of a member.
 
     Run this on an admin. The other members apply it at once, even if NODE is offline or does not cooperate. Only
     `smeg-cli grant` undoes it. If NODE could get it back by joining again with its token, that token is cancelled.
+
+    With --owner and --reach, and without NODE, it narrows the reach of a guest. A name alone means all of its ports.
     """
+    if reach:
+        change = _reach_change(mesh, owner, reach, node or prefixes or exit_ or tags)
+        settings.show(revoke_reach(settings.ask, change), _show_reach)
+        return
     if not (prefixes or exit_ or tags or owner):
         raise click.UsageError("say what to revoke: --prefix, --exit, --tag or --owner")
     node = confirm_id_prefix(settings, mesh, node, "Revoke this from {}", devices=True)
@@ -95,6 +116,20 @@ def revoke(
         mesh=mesh, node=node, prefixes=list(prefixes), exit=exit_, revoke=True, tags=list(tags), owner=owner
     )
     settings.show(settings.ask(GRANT(request)), lambda result: _show_permissions(request, result))
+
+
+def _reach_change(mesh: str, owner: str | None, reach: tuple[str, ...], other_arguments: object) -> ReachChange:
+    """Raises `UsageError`."""
+    if not owner or other_arguments:
+        raise click.UsageError("--reach is for a person: give it with --owner, and without NODE and other options")
+    return ReachChange(mesh=mesh, owner=owner, reach=list(reach))
+
+
+def _show_reach(result: ChangedReach) -> None:
+    reach = ", ".join(result["reach"]) or "nothing"
+    report("done" if result["changed"] else "unchanged", f"the reach of {result['owner']}: {reach}")
+    for warning in result["warnings"]:
+        report_with_hint("warning", warning)
 
 
 def _show_permissions(request: GrantRequest, result: NodePermissions) -> None:

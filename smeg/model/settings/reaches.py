@@ -32,9 +32,14 @@ class ReachItem(Struct, frozen=True, order=True):
     port: str = ""
     """One word as in the `ports` of a rule. Empty for all traffic."""
 
+    @property
+    def name(self) -> str:
+        """The destination as admins write it."""
+        return self.destination.replace(f"tag:{owners.NAMED}", "user:")
+
     def __str__(self) -> str:
         """The item as `--reach` takes it."""
-        name = self.destination.replace(f"tag:{owners.NAMED}", "user:")
+        name = self.name
         if not self.port:
             return name
         is_ipv6 = ":" in name and "/" in name
@@ -49,6 +54,11 @@ def owner_in(setting: str) -> str | None:
     """The inverse of `setting_name`. None for any other name."""
     owner_id = setting.removeprefix(PREFIX)
     return owner_id if setting.startswith(PREFIX) and owners.is_owner_id(owner_id) and owner_id.isprintable() else None
+
+
+def person_in(setting: str) -> str:
+    """The owner of a reach, for messages. A person who has signed in goes by her id."""
+    return (owner_in(setting) or "").removeprefix(owners.NAMED)
 
 
 def reaches_in(settings: Mapping[str, MergedState]) -> dict[str, frozenset[ReachItem]]:

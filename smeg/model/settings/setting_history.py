@@ -19,7 +19,7 @@ from smeg.documents.restrictions import Restriction, read_restriction
 from smeg.documents.signed_settings import Setting
 from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import key_in_setting_name, name_and_reason
-from smeg.model.settings import restrictions, service_addresses, split_dns_options, tags
+from smeg.model.settings import reaches, restrictions, service_addresses, split_dns_options, tags
 from smeg.model.settings.dns_records import DNS_PORT, SplitDnsOptions, SubnetHost
 from smeg.model.settings.name_merging import RecordWrite, unpack
 from smeg.model.settings.tag_merging import signed_tags
@@ -79,6 +79,14 @@ def tag_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[
             detail = f"for one of its devices, {detail}"
         key, name = tags.device_in(each.name, each.value)
         yield HistoryLine(each, detail, subject=owner, device=key, device_name=name, tags=frozenset(granted))
+
+
+def reach_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+    """A line for each version, with the person's whole reach."""
+    for each in versions:
+        if person := reaches.person_in(each.name):
+            items = reaches.as_texts(reaches.items_in(signed_tags(each.value)))
+            yield HistoryLine(each, f"{person}: {', '.join(items) or 'nothing'}")
 
 
 def dns_record_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:

@@ -37,6 +37,7 @@ from smeg.model.settings import (
 )
 from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.model.settings.setting_history import HistoryLine, MemberName
+from smeg.problems.guests import REACH_CONFLICT
 from smeg.problems.kind import ProblemKind
 from smeg.problems.members import IPV4_CONFLICT, LIMIT_CONFLICT, RULES_CONFLICT, TAGS_CONFLICT
 from smeg.problems.names import DNS_RECORDS_CONFLICT
@@ -111,6 +112,16 @@ def _tags_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem
     return TAGS_CONFLICT.problem(message)
 
 
+def _reach_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
+    overruled = []
+    for setting in filter(reaches.owner_in, merged_states):
+        overruled += [f"{item} for {reaches.person_in(setting)}" for item in reaches.overruled(merged_states[setting])]
+    if not overruled:
+        return None
+    conflict = f"in {mesh.name}, one admin granted a reach while another revoked it"
+    return REACH_CONFLICT.problem(f"{conflict}, so it is revoked: {first_few(overruled)}")
+
+
 def _restriction_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
     states = (state for name, state in merged_states.items() if name.startswith(restrictions.PREFIX))
     contested = {state.name for state in states if restrictions.has_conflict(state)}
@@ -172,8 +183,9 @@ KINDS = (
     SettingKind(
         name=reaches.PREFIX,
         merge=MergePolicy.ITEM_BY_ITEM,
-        conflict=None,
+        conflict=_reach_conflict,
         event="reach-changed",
+        history=setting_history.reach_lines,
         importance=Importance.OTHER,
     ),
     SettingKind(

@@ -44,6 +44,7 @@ class Manifest(Struct, frozen=True, rename="camel"):
     rules_version: int = 0
     """The highest version of the access rules (ACL) that this node has ever had."""
     has_rules: bool = False
+    """Whether members filter connections: the mesh has an ACL, or guests."""
     was_damaged: bool = False
     """Whether the database has lost documents, and the replica has not matched an intact member's since."""
     tokens_since: int = 0

@@ -1,0 +1,84 @@
+"""Handles `grant` and `revoke` with `--reach`, which change where a person's guest machines may connect."""
+
+from __future__ import annotations
+
+from actors.mesh.admin.guest_reach import current_reach, sign_items, widened
+from actors.mesh.changes import Change
+from actors.mesh.command_handlers import handles
+from actors.mesh.context import MeshContext
+from smeg.acl.entities import known_entities
+from smeg.acl.reach import read_reach
+from smeg.acl.reach_binding import BoundReach, without_items
+from smeg.commands.owners import (
+    END_REACH,
+    GRANT_REACH,
+    REVOKE_REACH,
+    ChangedReach,
+    GrantReachRequest,
+    OfOwner,
+    ReachChange,
+)
+from smeg.commands.values import problem_row
+from smeg.crdt.inventory import DeviceEntry, Inventory
+from smeg.errors import LocalError
+from smeg.model.settings.owners import Owner, owner_tag
+from smeg.model.settings.reaches import as_texts
+from smeg.model.settings.tags import GUEST
+
+
+@handles(GRANT_REACH)
+def grant_reach(context: MeshContext, arguments: GrantReachRequest) -> Change[ChangedReach]:
+    owner = _owner(context, arguments)
+    if not _has_guest(context.inventory, owner.id, context.wall()):
+        message = f"{owner.name} has no guest machine or invitation, and a reach applies to nothing else"
+        hint = f"use `smeg-cli invite --owner {owner.name} --reach DEST`, or first `smeg-cli grant NODE --tag {GUEST}`"
+        raise LocalError("not-a-guest", message, hint)
+    before = current_reach(context, owner.id)
+    return _sign(context, owner, widened(context, owner.id, before, arguments["reach"], arguments.get("meshes", {})))
+
+
+@handles(REVOKE_REACH)
+def revoke_reach(context: MeshContext, arguments: ReachChange) -> Change[ChangedReach]:
+    owner = _owner(context, arguments)
+    unwanted = {text: read_reach(text) for text in arguments["reach"]}
+    after = without_items(current_reach(context, owner.id), unwanted, known_entities(context.facts))
+    return _sign(context, owner, after)
+
+
+@handles(END_REACH)
+def end_reach(context: MeshContext, arguments: OfOwner) -> Change[ChangedReach]:
+    return _sign(context, _owner(context, arguments), BoundReach(frozenset(), []))
+
+
+def _owner(context: MeshContext, arguments: OfOwner) -> Owner:
+    """Raises `LocalError`, also if this node is no admin."""
+    context.authority.require_admin()
+    return context.inventory.owners_in([owner_tag(arguments["owner"])])[0]
+
+
+def _has_guest(inventory: Inventory, owner_id: str, wall: int) -> bool:
+    if any({owner_id, GUEST} <= token.tags for token in inventory.open_tokens(wall)):
+        return True
+    for entry in inventory.machines:
+        tags = inventory.tags_of(entry)
+        if owner_id not in tags:
+            continue
+        peer = inventory.nodes.get(entry.peer) if isinstance(entry, DeviceEntry) else None
+        has_guest_as_peer = peer is not None and GUEST in inventory.tags_of(peer)
+        if GUEST in tags or has_guest_as_peer:
+            return True
+    return False
+
+
+def _sign(context: MeshContext, owner: Owner, reach: BoundReach) -> Change[ChangedReach]:
+    documents = sign_items(context, owner.id, reach.items)
+    if not documents:
+        context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
+    response = ChangedReach(
+        owner=owner.name,
+        owner_id=owner.id,
+        reach=as_texts(reach.items),
+        warnings=list(map(problem_row, reach.warnings)),
+        changed=bool(documents),
+    )
+    return Change(documents=documents, response=response)

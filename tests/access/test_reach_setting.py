@@ -1,0 +1,186 @@
+"""Admins grant, revoke and end a person's reach, which is a signed setting."""
+
+from ipaddress import ip_network
+
+import pytest
+
+from smeg.documents.addresses import overlay_prefix
+from smeg.errors import LocalError
+from smeg.model.settings.reaches import MAX_ITEMS
+from tests.access.company import Company
+from tests.mesh.admins_world import MESH
+
+pytestmark = pytest.mark.slow
+
+GOSSIP_OF_1_9 = 12
+GRANT = "grant", "--owner", "priya", "--reach"
+REVOKE = "revoke", "--owner", "priya", "--reach"
+
+
+@pytest.fixture
+def world():
+    """Two admins, of which the second is called `nas`, and Priya's `phone`, which is a guest. There are no rules."""
+    world = Company(2)
+    ann, nas = world.hosts
+    nas.reset("nas")
+    world.hire(nas)
+    ann.does("admin", "add", "nas")
+    ann.does("rules", "remove", "--yes")
+    ann.does("grant", ann.add_device("phone"), "--owner", "priya", "--tag", "guest")
+    return world
+
+
+def reach_on(host):
+    return {row["name"]: row["reach"] for row in host.shows("owners")["owners"]}.get("priya")
+
+
+def items_on(host):
+    return host.view.facts.settings.reaches.get("user--priya", frozenset())
+
+
+def findings(host):
+    status = host.dashboard.status(None, host.runtime.now())
+    return {row["code"]: row["message"] for kind in ("problems", "notes") for row in status[kind]}
+
+
+def codes(answer):
+    return [each["code"] for each in answer["warnings"]]
+
+
+def run_1_9(host):
+    host.kill()
+    host.start(protocol=GOSSIP_OF_1_9)
+    host.world.run(20)
+
+
+@pytest.mark.also_quick
+def test_a_reach_is_granted_and_revoked_item_by_item_and_leaves_the_rules_alone(world):
+    ann, nas = world.hosts
+    rules = ann.view.facts.settings.rules.highest_number
+    assert ann.does(*GRANT, "nas:22/tcp,8080", "--reach", "internet")["reach"] == ["internet", "nas:8080", "nas:ssh"]
+    assert not ann.does("grant", MESH, "--owner", "priya", "--reach", "nas:ssh")["changed"]
+    assert "the reach of priya: internet, nas:8080" in nas.cli(*REVOKE, "nas:ssh").output
+    world.run(2)
+
+    lacking = ann.does(*REVOKE, "nas:ssh")
+    assert (lacking["changed"], codes(lacking)) == (False, ["not-in-reach"])
+    assert "only a part of internet" in ann.refuses(*REVOKE, "internet:https")["message"]
+    assert ann.does(*REVOKE, "nas")["reach"] == reach_on(nas) == ["internet"]
+    assert ann.view.facts.settings.rules.highest_number == rules
+    changes = [each["detail"] for each in nas.shows("history")["entries"] if each["what"] == "reach-changed"]
+    assert changes[-1] == "priya: internet"
+
+
+def test_each_kind_of_destination_is_shown_as_revoke_takes_it(world):
+    ann, _ = world.hosts
+    ann.do("rules-apply", text="groups: {files: [nas]}\nallow: [{from: non-guests}]")
+    names = ["10.1.0.0/24:dns", "[fd12::/64]:ssh", "all", "files", "nas", "phone", "site:lab", "tag:web:80", "user:ada"]
+    options = [word for name in names for word in ("--reach", name)]
+    assert ann.does("grant", "--owner", "priya", *options)["reach"] == names
+    assert {each.destination for each in items_on(ann) if each.ids} == {"nas", "phone"}
+    assert ann.does("revoke", "--owner", "priya", *options)["reach"] == []
+
+
+def test_another_mesh_is_bound_to_its_prefix(world):
+    ann, _ = world.hosts
+    ann.do("grant-reach", owner="priya", reach=["mesh:lab"], meshes={"a" * 52: "lab"})
+    world.run(2)
+    ((prefix,),) = (each.ids for each in items_on(ann))
+    assert ip_network(prefix) == overlay_prefix("a" * 52)
+
+
+def test_mistakes_change_nothing(world):
+    ann, _ = world.hosts
+    assert "did you mean nas?" in ann.refuses(*GRANT, "internet", "--reach", "nass")["message"]
+    assert ann.refuses(*GRANT, "mesh:nowhere")["code"] == "bad-rules"
+    assert ann.refuses(*GRANT, "nas:" + ",".join(map(str, range(1, MAX_ITEMS + 2))))["code"] == "bad-argument"
+    assert ann.cli("grant", MESH, "phone", "--owner", "priya", "--reach", "nas").exit_code == 2
+    assert ann.cli("grant", "--reach", "nas").exit_code == 2
+    assert reach_on(ann) == []
+
+    assert ann.refuses("grant", "--owner", "bo", "--reach", "nas")["code"] == "unknown-owner"
+    ann.does("grant", "nas", "--owner", "bo")
+    assert ann.refuses("grant", "--owner", "bo", "--reach", "nas")["code"] == "not-a-guest"
+
+
+def test_of_two_admins_changes_additions_add_up_and_a_removal_wins(world):
+    ann, nas = world.hosts
+    ann.does(*GRANT, "nas:ssh")
+    world.cut_off(ann)
+    ann.does(*REVOKE, "nas:ssh")
+    ann.does(*GRANT, "nas:http")
+    nas.does(*REVOKE, "nas:ssh")
+    nas.does(*GRANT, "nas:ssh,smb")
+    world.heal()
+    assert reach_on(ann) == reach_on(nas) == ["nas:http", "nas:smb"]
+    assert findings(ann)["reach-conflict"].endswith("nas:ssh for priya")
+    ann.does(*REVOKE, "nas:ssh")
+    assert "reach-conflict" not in findings(ann)
+
+
+def test_a_renewed_device_stays_in_a_reach_unless_that_was_revoked_meanwhile(world):
+    ann, nas = world.hosts
+    ann.add_device("printer")
+    ann.does(*GRANT, "printer:ipp,http")
+    world.cut_off(ann)
+    nas.does(*REVOKE, "printer:http")
+    key = ann.new_key()
+    ann.does("device", "renew", "printer", "--public-key", key)
+    world.heal()
+    assert [(str(each), each.ids) for each in items_on(nas)] == [("printer:ipp", (key,))]
+
+
+@pytest.mark.parametrize("commands", [["evict-owner priya"], ["evict phone", "evict-owner priya"], ["evict phone"]])
+def test_a_later_person_of_her_name_inherits_nothing(world, commands):
+    ann, nas = world.hosts
+    ann.does(*GRANT, "nas")
+    for command in commands:
+        ann.does(*command.split(), "--yes")
+    assert reach_on(nas) == (None if "evict-owner priya" in commands else ["nas"])
+    ann.does("grant", ann.add_device("tablet"), "--owner", "priya", "--tag", "guest")
+    assert reach_on(nas) == []
+
+
+@pytest.mark.parametrize(
+    ("changes", "warning", "reach"),
+    [
+        ([(*GRANT, "all")], [], ["nas:http", "nas:ssh"]),
+        ([(*REVOKE, "nas:ssh")], ["access-restored"], ["nas:http", "nas:ssh"]),
+        ([(*GRANT, "all"), (*GRANT, "internet")], ["value-lost"], ["nas:http"]),
+    ],
+)
+def test_an_undo_of_an_admins_changes_widens_no_reach_in_silence(world, changes, warning, reach):
+    ann, stolen = world.hosts
+    ann.does(*GRANT, "nas:http,smb")
+    stolen.does(*REVOKE, "nas:smb")
+    stolen.does(*GRANT, "nas:ssh")
+    world.run(300)
+    for change in changes:
+        stolen.does(*change)
+    removal = ann.does("admin", "remove", "nas", "--undo", "250s", "--yes")
+    assert [each["code"] for each in removal["warnings"] if "reach" in each["message"]] == warning
+    assert reach_on(ann) == reach
+
+
+def test_with_a_member_of_1_9_a_reach_can_only_shrink_and_nobody_becomes_a_guest(world):
+    ann, old = world.hosts
+    ann.does(*GRANT, "nas:ssh,http")
+    run_1_9(old)
+    assert ann.refuses(*GRANT, "internet")["code"] == "old-version"
+    assert ann.refuses("grant", "nas", "--tag", "guest")["code"] == "old-version"
+    with pytest.raises(LocalError, match="a guest needs"):
+        ann.do("grant", node=ann.add_device("tablet"), tags=["guest"])
+    assert ann.does(*REVOKE, "nas:ssh")["reach"] == ["nas:http"]
+    assert ann.does("evict-owner", "priya", "--yes")["ended_reach"] == ["nas:http"]
+
+
+def test_a_member_of_1_9_is_a_problem_only_while_it_would_not_limit_guests_as_others_do(world):
+    ann, old = world.hosts
+    ann.does(*GRANT, "nas")
+    run_1_9(old)
+    assert findings(ann)["feature-not-enforced"].endswith("do not limit guests and ignore the reach of guests: nas")
+    ann.does(*REVOKE, "nas")
+    for source, is_healthy in (("all", False), ("non-guests", True), ("tag:staff", True)):
+        ann.do("rules-apply", text=f"allow: [{{from: {source}}}]")
+        world.run(2)
+        assert ("feature-not-enforced" not in findings(ann)) == is_healthy, source
