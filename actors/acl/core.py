@@ -27,7 +27,8 @@ from typing import NamedTuple
 from msgspec import Struct, field
 
 from smeg import messages as m
-from smeg.acl.effective_rules import EffectiveRules, effective_rules
+from smeg.acl.crossings import Crossings, crossings
+from smeg.acl.effective_rules import EffectiveRules, bridged_prefixes, effective_rules
 from smeg.acl.entities import Entity, KnownEntities, Network
 from smeg.acl.in_memory import DryRunRulesTable
 from smeg.acl.named_members import NamedMembers
@@ -74,9 +75,10 @@ class _CompiledAccess(Struct):
 
     entities: KnownEntities
     named_members: NamedMembers | None = None
-    inputs: tuple[EffectiveRules, Sequence[Entity], tuple[Network, ...]] | None = None
+    inputs: tuple[EffectiveRules, Sequence[Entity], tuple[Network, ...], tuple[Network, ...]] | None = None
     targets: Targets = ()
     senders: Senders = field(default_factory=Senders)
+    crossings: Crossings | None = None
     networks: tuple[Network, ...] = ()
 
     def update(self, mesh_id: str, facts: MeshFacts, rules: EffectiveRules, own: NodeKey) -> None:
@@ -86,12 +88,14 @@ class _CompiledAccess(Struct):
         entities = self.named_members.relevant(self.entities.of_members, self.entities.others)
         # Devices from `export --static` have an IPv4 network of their own.
         networks = overlay_prefix(mesh_id), facts.network, exported_device_network(mesh_id)
-        if self.inputs != (rules, entities, networks):
-            self.inputs = rules, entities, networks
+        bridged = bridged_prefixes(facts) if rules.expects_guests else ()
+        if self.inputs != (rules, entities, networks, bridged):
+            self.inputs = rules, entities, networks, bridged
             access = rules.access(entities)
             self.networks = networks
             self.targets = targets(access, own, networks)
             self.senders = senders(access, own, networks)
+            self.crossings = crossings(access, bridged, own) if rules.expects_guests else None
 
 
 class _Mesh(Struct):
@@ -272,12 +276,13 @@ class Rules(Scheduled):
         if not rules.is_open:
             access.update(mesh.id, mesh.facts, rules, self._own)
         allowed = None if rules.is_open else access.targets
+        across = None if rules.is_open else access.crossings
         guests = mesh.facts.guests
 
         ended = self._stopwatch()
         mesh.paused_until = ended + min(PAUSE_AFTER_UPDATE * (ended - now), MAX_PAUSE)
         if self._dry_run is not None:
-            self._dry_run(interface).enforce(allowed)
+            self._dry_run(interface).enforce(allowed, across)
             self._set_enforced(mesh, _Enforcement(version, lists_addresses=rules.lists_addresses), now)
             mesh.allowed_guests = guests
             yield from mesh.allowed_tunnels()
@@ -289,13 +294,15 @@ class Rules(Scheduled):
             yield from mesh.allowed_tunnels()
 
         former = mesh.former_interface
-        inputs = interface, former, version, allowed, self._gossip_port, access.networks, access.senders
+        inputs = interface, former, version, allowed, self._gossip_port, access.networks, access.senders, across
         if (inputs, guests, rules.lists_addresses, mesh.needs_nftables) == mesh.last_sent:
             return
         if allowed is None:
             wanted = open_filter(interface, former)
         else:
-            wanted = rules_filter(interface, allowed, self._gossip_port, former, access.networks, access.senders)
+            wanted = rules_filter(
+                interface, allowed, self._gossip_port, former, access.networks, access.senders, across
+            )
 
         number = next(self._sequence_numbers)
         mesh.last_sent = inputs, guests, rules.lists_addresses, mesh.needs_nftables

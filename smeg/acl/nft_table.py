@@ -19,6 +19,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from math import ceil
 
+from smeg.acl.crossings import Crossings
 from smeg.acl.entities import Network
 from smeg.acl.senders import Senders
 from smeg.acl.services import ICMP, Service
@@ -26,6 +27,7 @@ from smeg.acl.targets import Sources, Target
 from smeg.model.host_setup.host_plan import Filter
 from smeg.model.host_setup.nft_text import FAMILIES, MESHES, MIDSTREAM, REPLY, REQUEST, base_chain, chain, collapsed
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
+from smeg.util.prefixes import ALL_MESHES
 from smeg.util.replacing import replace
 from smeg.wire.own_pings import ECHO_ID, SELF_TEST_PREFIX
 
@@ -97,12 +99,14 @@ def rules_filter(
     former_interface: str = "",
     mesh_networks: Collection[Network] = (),
     senders: Senders = _NO_SENDERS,
+    crossings: Crossings | None = None,
 ) -> Filter:
     """The table that allows each of `targets` (a destination with its permitted sources). The last is the internet.
     `senders` limit what this host and its devices may send over IPv4, where NAT gives them the same address."""
     ifnames = _names([interface, former_interface])
     by_source = _ChainBuilder("from", "ct original {family} saddr", "ct original proto-dst")
     target_chains = [by_source.entry_chain(f"to{at}", target) for at, target in enumerate(targets)]
+    crossing_chains = _crossing_chains(ifnames, crossings, by_source) if crossings else []
     by_destination = _ChainBuilder("reach", "{family} daddr", "th dport")
     sender_chains = _sender_chains(senders, by_destination)
 
@@ -120,6 +124,7 @@ def rules_filter(
         *by_destination.chains,
         *target_chains,
         *sender_chains,
+        *crossing_chains,
         chain(TARGETS_CHAIN, ["ct state vmap { invalid : drop, related : accept }", *_dispatch(ifnames, targets)]),
         chain("this_host", _this_host_rules(gossip_port, own_chain, internet)),
         _filter_chain("arriving", "input", _input_rules(ifnames, to_this_mesh, targets, subnets, own_chain)),
@@ -133,6 +138,24 @@ def rules_filter(
 def _sender_chains(senders: Senders, builder: _ChainBuilder) -> list[str]:
     devices = [builder.entry_chain(f"phone{at}", device) for at, device in enumerate(senders.devices)]
     return [*devices, builder.entry_chain("peer", senders.own)] if senders.own else devices
+
+
+def _crossing_chains(ifnames: str, crossings: Crossings, builder: _ChainBuilder) -> list[str]:
+    """For connections into another mesh. They have their own base chain, which no rule for a shared subnet bypasses."""
+    chains = []
+    rules = ["ct state related accept", builder.jump(crossings.free)]
+    for at, target in enumerate(crossings.reached):
+        chains.append(builder.entry_chain(f"across{at}", target))
+        rules += (f"ct original {FAMILIES[each.version]} daddr {each} goto across{at}" for each in target.networks)
+
+    leaving = f"iifname {ifnames} oifname {MESHES} oifname != {ifnames}"
+    returning = f"oifname {ifnames} iifname {MESHES} iifname != {ifnames}"
+    hooked = [
+        f"{leaving} {REPLY} accept",
+        f"{leaving} meta mark != {EXIT_MARK:#x} goto crossing",  # The rules for the internet cover an exit node.
+        f"{returning} {REPLY} ct original ip6 daddr {ALL_MESHES} goto crossing",  # A reply has no such mark.
+    ]
+    return [*chains, chain("crossing", [*rules, "goto refused"]), _filter_chain("bridging", "forward", hooked)]
 
 
 def _own_egress_rules(senders: Senders) -> list[str]:
@@ -246,9 +269,9 @@ class _ChainBuilder:
 
     def entry_chain(self, name: str, target: Target) -> str:
         """The chain that accepts what `target` allows, and refuses the rest."""
-        rules = [self._jump(sources) for sources in (target.everything, target.guests) if sources]
+        rules = [self.jump(sources) for sources in (target.everything, target.guests) if sources]
         if ICMP in target.services:
-            rules.append(f"meta l4proto {{ icmp, icmpv6 }} {self._jump(target.services[ICMP])}")
+            rules.append(f"meta l4proto {{ icmp, icmpv6 }} {self.jump(target.services[ICMP])}")
         for protocol in ("tcp", "udp"):
             services = [(each, sources) for each, sources in target.services.items() if each.protocol == protocol]
             if services:
@@ -261,14 +284,14 @@ class _ChainBuilder:
         span = replace(lowest, last=max(service.last for service, _ in services))
         match = f"meta l4proto {span.protocol} {self._port} {span.ports}"
         if len(services) == 1:
-            return f"{match} {self._jump(sources)}"
+            return f"{match} {self.jump(sources)}"
         step = ceil(len(services) / _TREE_FAN_OUT)
         rules = [self._search_tree(services[start : start + step]) for start in range(0, len(services), step)]
         name = f"{self._prefix}ports{len(self.chains)}"
         self.chains.append(chain(name, rules))
         return f"{match} jump {name}"
 
-    def _jump(self, sources: Sources) -> str:
+    def jump(self, sources: Sources) -> str:
         """A jump to the chain that accepts these addresses. The first use creates that chain and its sets."""
         if sources not in self._chain_names:
             name = f"{self._prefix}{len(self._chain_names)}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 from typing import Protocol
 
+from smeg.acl.crossings import Crossings
 from smeg.acl.entities import Network
 from smeg.acl.in_memory import DryRunRulesTable
 from smeg.acl.services import Service
@@ -42,8 +43,8 @@ class NetstackRules(DryRunRulesTable):
         super().__init__(interface)
         self._interface = interface
 
-    def enforce(self, targets: Targets | None) -> None:
-        super().enforce(targets)
+    def enforce(self, targets: Targets | None, crossings: Crossings | None = None) -> None:
+        super().enforce(targets, crossings)
         STACKS.tables[self._interface] = self
         if (inbound := STACKS.inbound) is not None:
             inbound.end_forbidden()
