@@ -20,7 +20,8 @@ class RouteRow(TypedDict):
     """The meshes that the route crosses."""
     bridges: list[str]  # The bridges along `path`.
     state: str
-    """`chosen` (in use), `longer` (than the best), `standby` (equally short) or `waiting` (to be installed)."""
+    """`chosen` (in use), `longer` (than the best), `standby` (equally short), `waiting` (to be installed) or
+    `ignored` (because its advertiser or this node is a guest)."""
     parts: list[str]
     """The subnets of the prefix for which this node uses the route. Load balancing splits a prefix among routes."""
     rule: str

@@ -14,7 +14,7 @@ OWN_FAILURES = """
 """These codes say that the daemon has failed at its own work, which any new version may cause."""
 NEW_CHECKS = """
     feature-not-enforced reach-conflict
-    unsupported-version
+    guest-bridge unsupported-version
 """
 """The problems that 1.9.0 does not detect, or detects in fewer situations, together with the codes of their causes."""
 _OLDEST_SUPPORTED = [1, 9, 0]

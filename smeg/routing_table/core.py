@@ -43,6 +43,7 @@ from smeg.model.routes.problems import (
     bridged_elsewhere,
     duplicate_mesh_name,
     exit_loop,
+    guest_bridge,
     offer_limited,
 )
 from smeg.model.routes.route_policy import RoutePolicy
@@ -283,8 +284,9 @@ class RoutingTable(Scheduled):
 
         # Load balancing divides a mesh's prefix into equal parts. A node's position is the part with its address.
         routed.position = part_of(routed.received.members[self._own].address)
-        self.path_vector.join(mesh, routed.position, routed.policy.bridge and routed.has_tunnels)
+        self.path_vector.join(mesh, routed.position, routed.is_bridged and routed.has_tunnels)
         routed.update_device_routes()
+        routed.closed.update(routed.facts)
 
         # Read which subnets other members offer only as a last resort. The IPv4 routes depend on that.
         routed.update_impaired_routers()
@@ -354,9 +356,9 @@ class RoutingTable(Scheduled):
 
     def _lost_behind_bridge(self, into: RoutedMesh) -> list[IPv6Network]:
         """The subnets of other meshes that this node would advertise in one, if their routers were online."""
-        if not into.policy.bridge:
+        if not into.is_bridged:
             return []
-        others = (routed for routed in self._meshes.values() if routed is not into and routed.policy.bridge)
+        others = (routed for routed in self._meshes.values() if routed is not into and routed.is_bridged)
         return [each for routed in others for each in routed.bridgeable_subnets if not self.path_vector.chosen(each)]
 
     def _lacks_upstream_exit(self) -> bool:
@@ -431,6 +433,14 @@ class RoutingTable(Scheduled):
         has_lost_subnet = any(mapped(share.network) in routed.withheld for share in self._policy.shares)
         return self._policy.ipv4_for_all or withholds_subnet or has_lost_subnet
 
+    def routed(self, mesh: str) -> RoutedMesh:
+        return self._meshes[mesh]
+
+    def is_barred_from_bridging(self, mesh: str) -> bool:
+        """Whether this node is configured to bridge a mesh to another, but is a guest in it."""
+        configured = [routed.id for routed in self._meshes.values() if routed.policy.bridge]
+        return mesh in configured and len(configured) > 1 and self._meshes[mesh].is_guest
+
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
         return {mesh: self._problems_in(mesh) for mesh in self._meshes}
 
@@ -441,6 +451,8 @@ class RoutingTable(Scheduled):
 
         others = sorted(other for unbridged, other in self._bridged_by_others if unbridged == mesh)
         found += [bridged_elsewhere(routed.name, self._meshes[other].name) for other in others]
+        if self.is_barred_from_bridging(mesh):
+            found.append(guest_bridge(routed.name))
         if mesh in ambiguous_names(self._meshes.values(), self._policy.meshes):
             found.append(duplicate_mesh_name(routed.name, mesh))
 

@@ -16,7 +16,7 @@ shares a subnet or asks for IPv4, or a device has an IPv4 address.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Mapping
+from collections.abc import Callable, Collection, Container, Mapping
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 from typing import NamedTuple
 
@@ -74,6 +74,8 @@ class MeshIpv4:
         """The `shares` that this node publishes."""
         self.imports = PrefixFilter()
         """The user's filter for the subnets of other members."""
+        self.is_closed: Callable[[IPv4Network], bool] = lambda _: False
+        """Whether this node is a guest that needs no route to a subnet (`closed_subnets.py`)."""
         self.refused: frozenset[IPv4Network] = frozenset()
         """The configured subnets that this node's certificate does not allow."""
         self.initial_sync = InitialSync.COMPLETE  # It `is_awaited` while a new node still fetches the documents.
@@ -209,7 +211,7 @@ class MeshIpv4:
         is_mapped_subnet = network.subnet_of(self._network)
         if is_mapped_subnet:
             return True
-        return self.imports.permits(network) and not self.initial_sync.is_awaited
+        return self.imports.permits(network) and not self.initial_sync.is_awaited and not self.is_closed(network)
 
     def problems(self) -> list[Problem]:
         newest_losses_first = [loss.problem for loss, _ in reversed(self._losses) if loss.problem]

@@ -4,6 +4,8 @@ An advertisement counts if its author is a live member, every hop is signed by a
 (`member_advertisements.py`), and the user's import filter accepts it. For default routes, the policy accepts only the
 configured exit node (`_resolve_exit`), and no exit node that uses this one (`_find_loops`).
 
+Bridging needs no permission, so a guest could return from a mesh of her own. Only the routes that she originates count.
+
 A node that recovers from a failure may still advertise stale routes through other bridges, which could now form a loop.
 So those routes count only after the node has had time to withdraw them.
 
@@ -12,7 +14,7 @@ Only nodes that advertise something are checked, so a change among thousands of 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from ipaddress import IPv6Network
 
 from smeg.documents.addresses import node_id
@@ -28,6 +30,7 @@ from smeg.model.routes.advertised_routes import Advertisement, Advertisements
 from smeg.model.routes.advertisement_labels import advertised, is_for_routes
 from smeg.model.routes.exit_chains import ExitChain
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
+from smeg.model.routes.problems import CLOSED_TO_GUEST, GUESTS_DO_NOT_BRIDGE
 from smeg.model.routes.route_policy import MeshPolicy, matches_exit
 from smeg.model.timeouts import RESTART_DELAY
 from smeg.routing_table.member_advertisements import GrantInOwnMesh, MemberAdvertisements
@@ -41,7 +44,7 @@ and that update takes time to spread."""
 class ReceivedAdvertisements:
     """The advertisements in the annexes of all members but `own`.
 
-    `update` applies a change of `members` or `annexes`."""
+    `update` applies a change of `members`, `annexes`, `guests` or `is_closed`."""
 
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self._mesh = mesh
@@ -50,6 +53,9 @@ class ReceivedAdvertisements:
         self.members = Members()
         self.pruned: frozenset[NodeKey] = frozenset()
         self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
+        self.guests: Container[NodeKey] = ()
+        self.is_closed: Callable[[IPv6Network], bool] = lambda _: False
+        """Whether this node is a guest that needs no route to a subnet (`closed_subnets.py`)."""
         self.chains: Mapping[NodeKey, ExitChain] = {}
         """The upstream exit nodes of each chained exit node. Empty unless this node is chained, too."""
         self.looping: frozenset[NodeKey] = frozenset()
@@ -169,7 +175,17 @@ class ReceivedAdvertisements:
 
     def verified(self) -> Iterator[Advertisement]:
         """All valid advertisements, even those of pruned members and those that the policy declines."""
-        return (each for member in self._verified.values() for each in member.advertisements.values())
+        return (each for node in self._verified for each in self._valid_of(node).values())
+
+    def ignored(self) -> Iterator[tuple[Advertisement, str]]:
+        """The signed advertisements that go unused because their author or this node is a guest, and why."""
+        for node, verified in sorted(self._verified.items()):
+            valid = self._valid_of(node)
+            for prefix, advertisement in sorted(verified.advertisements.items()):
+                if prefix not in valid:
+                    yield advertisement, GUESTS_DO_NOT_BRIDGE
+                elif self._is_for_closed(advertisement):
+                    yield advertisement, CLOSED_TO_GUEST
 
     def crossed_meshes(self) -> set[str]:
         """The ids of the meshes through which the usable routes pass."""
@@ -203,10 +219,22 @@ class ReceivedAdvertisements:
             self._verified[node] = MemberAdvertisements(self._mesh, node, self._verifier)
         return self._verified.get(node)
 
+    def _valid_of(self, node: NodeKey) -> Advertisements:
+        advertisements = self._verified[node].advertisements
+        if node not in self.guests:
+            return advertisements
+        return {prefix: each for prefix, each in advertisements.items() if not each.is_bridged}
+
+    def _is_for_closed(self, advertisement: Advertisement) -> bool:
+        is_subnet = not advertisement.leads_to_mesh and advertisement.prefix != DEFAULT_ROUTE
+        return is_subnet and self.is_closed(advertisement.prefix)
+
     def _usable_of(self, node: NodeKey, policy: MeshPolicy) -> Advertisements:
         if node not in self._verified or node in self.pruned:
             return {}
-        advertisements = _accepted(self._verified[node].advertisements, node, policy, node in self.looping)
+        advertisements = _accepted(self._valid_of(node), node, policy, node in self.looping)
+        if self._own in self.guests:
+            advertisements = {each.prefix: each for each in advertisements.values() if not self._is_for_closed(each)}
         if node not in self._recovered:
             return advertisements
         # The node has just come back, so its routes through other bridges may be stale.

@@ -29,6 +29,7 @@ from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.model.routes.withheld_offers import Withheld, impaired_subnets
 from smeg.model.settings.enforced_rules import read_report
+from smeg.routing_table.closed_subnets import ClosedSubnets
 from smeg.routing_table.faulty_exits import FaultyExits
 from smeg.routing_table.mesh_ipv4 import MeshIpv4
 from smeg.routing_table.offered_prefixes import LingeringOffers, OfferedPrefixes
@@ -57,6 +58,8 @@ class RoutedMesh:
         self._own = own
         self.facts = MeshFacts.without_documents(mesh)
         self.received = ReceivedAdvertisements(mesh, own, verifier)
+        self.closed = ClosedSubnets(mesh, own)
+        self.received.is_closed = self.closed.includes
         self.unusable = UnusableNextHops(mesh)
         self._lingering = LingeringOffers()
         self._offered_subnets: frozenset[IPv6Network] = frozenset()
@@ -108,6 +111,7 @@ class RoutedMesh:
         self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
         self._blocked: frozenset[IPv6Network] = frozenset()
         self.ipv4 = MeshIpv4(mesh, own)
+        self.ipv4.is_closed = self.closed.includes
         self._routes: Routes = {}
         self._own_table_routes: Routes = {}
         self._must_send_routes = True
@@ -128,6 +132,15 @@ class RoutedMesh:
         """False while this node reports that it has none here, because it cannot enforce the access rules."""
         return read_report(self.facts.annexes.get(self._own, {})).has_tunnels
 
+    @property
+    def is_guest(self) -> bool:
+        return self._own in self.facts.guest_members
+
+    @property
+    def is_bridged(self) -> bool:
+        """Whether this node is to bridge this mesh. Its members ignore the routes that a guest bridges."""
+        return self.policy.bridge and not self.is_guest
+
     def grant(self, node: NodeKey) -> Grant | None:
         member = self.received.members.get(node)
         return member.certified.grant if member is not None else None
@@ -136,6 +149,7 @@ class RoutedMesh:
         self.facts = message.facts
         self.received.members = self.facts.members
         self.received.annexes = self.facts.annexes
+        self.received.guests = self.facts.guest_members
         self.ipv4.set_members(message.members)
 
     def set_liveness(self, message: m.LivenessChanged, now: float) -> None:
@@ -216,7 +230,7 @@ class RoutedMesh:
         offered = self._lingering.update(of_others.subnets.union(map(mapped, self.ipv4.shared_by_others)), now)
         own = own_offers.union(mapped(share.network) for share in self.ipv4.shares)  # With its service addresses.
         subnets = frozenset(filter(self._accepts, offered - own))
-        meshes = frozenset(filter(self._accepts, of_others.meshes))
+        meshes = frozenset(filter(self.policy.imports.permits, of_others.meshes))
 
         self._must_send_routes |= (subnets, meshes) != (self._offered_subnets, self._offered_meshes)
         self._offered_subnets = subnets
@@ -226,7 +240,9 @@ class RoutedMesh:
 
     def _accepts(self, prefix: IPv6Network) -> bool:
         network = unmapped(prefix)
-        return self.ipv4.accepts(network) if isinstance(network, IPv4Network) else self.policy.imports.permits(network)
+        if isinstance(network, IPv4Network):
+            return self.ipv4.accepts(network)
+        return self.policy.imports.permits(network) and not self.closed.includes(network)
 
     def update_unserved(self, shares: Iterable[Share], behind_bridge: Iterable[IPv6Network]) -> None:
         """`behind_bridge` are the subnets in other meshes to which this node has lost its route."""

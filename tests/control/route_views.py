@@ -23,9 +23,12 @@ def views(world: Meshes, daemon: Daemon) -> dict[str, MeshView]:
         if mesh.id not in daemon.credentials:
             continue
         view = found[mesh.id] = MeshView(mesh.id, label)
+        facts = facts_changed(
+            mesh.id, world.members(mesh.id), dict(world.annexes[mesh.id]), world.admin_documents(mesh.id)
+        )
         snapshots = [
             m.MeshStarted(mesh.id, label, "", "smeg0"),
-            *facts_changed(mesh.id, world.members(mesh.id), dict(world.annexes[mesh.id])).with_new_parts(None),
+            *facts.with_new_parts(None),
             m.LivenessChanged(mesh.id, None, dead),
             m.OwnCertificates(mesh.id, tuple(daemon.credentials[mesh.id].certificates)),
             *(each for each in (daemon.routes.get(mesh.id), daemon.advertisements.get(mesh.id)) if each is not None),

@@ -13,21 +13,29 @@ from typing import cast
 
 from actors.mesh.annexes import non_route_bodies
 from smeg import messages as m
+from smeg.acl.signed_rules import SignedRules, pack
 from smeg.documents.addresses import overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey, node_key
+from smeg.documents.removes import AdminDocument
+from smeg.documents.signed_settings import seal_setting
 from smeg.documents.signing import document_hash
 from smeg.errors import Problem
 from smeg.model.membership.members import Members
 from smeg.model.routes.advertised_routes import Advertisement
 from smeg.model.routes.advertisement_labels import annex_bodies
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
-from smeg.model.settings import enforced_rules
+from smeg.model.settings import enforced_rules, reaches
+from smeg.model.settings.merged_state import NO_CLOCK, MergedState
+from smeg.model.settings.owners import owner_tag
+from smeg.model.settings.reaches import ReachItem
+from smeg.model.settings.tag_merging import write_tags
+from smeg.model.settings.tags import GUEST, member_setting_name
 from smeg.routing_table.core import STARTUP_GRACE, RoutingTable
 from smeg.routing_table.routed_mesh import ROUTES_INTERVAL
 from smeg.util.replacing import replace
-from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore, grant, secret
+from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore, grant, remove_of, secret
 from tests.helpers.mesh_facts import facts_changed
 
 Credentials = dict[tuple[str, NodeKey], tuple[bytes, ...]]
@@ -83,6 +91,7 @@ class Meshes:
         self.names: dict[str, str] = {}
         """The names of meshes that are not called by their letter, by mesh id."""
         self.now = 100.0
+        self._settings: dict[str, dict[str, list[AdminDocument]]] = {mesh: {} for mesh in self.annexes}
 
     def __getitem__(self, label: str) -> MadeMesh:
         return self.meshes[label]
@@ -93,6 +102,25 @@ class Meshes:
         table = RoutingTable(node_key(secret(f"person/{label}")), policy, lambda: WALL)
         made = self.daemons[label] = Daemon(label, credentials, table)
         return made
+
+    def make_guest(self, mesh: str, label: str, *reach: ReachItem) -> None:
+        """Make a daemon the guest machine of a person who has its name, and exactly this reach."""
+        key, owner = self.daemons[label].key, owner_tag(label)
+        admission = self.members(self[mesh].id)[key].certified.joined_with
+        self._sign(mesh, member_setting_name(key), write_tags({GUEST, owner}, admission))
+        unset = MergedState(reaches.setting_name(owner), (), (), NO_CLOCK)
+        self._sign(mesh, reaches.setting_name(owner), reaches.next_value(unset, reach))
+
+    def set_rules(self, mesh: str, text: str | None) -> None:
+        self._sign(mesh, enforced_rules.SETTING, pack(SignedRules(text)))
+
+    def _sign(self, label: str, name: str, value: bytes) -> None:
+        mesh = self[label]
+        parts = seal_setting(mesh.id, name, 1, value, mesh.admin, mesh.admin_seed, WALL)
+        self._settings[mesh.id][name] = list(map(remove_of, parts))
+
+    def admin_documents(self, mesh: str) -> list[AdminDocument]:
+        return [part for parts in self._settings[mesh].values() for part in parts]
 
     def members(self, mesh: str) -> Members:
         store = NodeStore(mesh)
@@ -146,7 +174,8 @@ class Meshes:
         for mesh, annexes in self.annexes.items():
             for daemon in self._living(mesh):
                 # The empty entry tells a new daemon that it has no earlier advertisements to take over.
-                self._deliver(daemon, facts_changed(mesh, members[mesh], {daemon.key: {}, **annexes}))
+                with_own = {daemon.key: {}, **annexes}
+                self._deliver(daemon, facts_changed(mesh, members[mesh], with_own, self.admin_documents(mesh)))
         for daemon in self.daemons.values():
             for message in daemon.table.settle(self.now) if daemon.alive else ():
                 match message:

@@ -11,6 +11,7 @@ from typing import Any
 
 from msgspec import Struct
 
+from actors.control.reports.access.guest_crossings import after_bridges
 from actors.control.reports.access.rules import combine_verdicts, verdicts_of_meshes
 from actors.control.reports.details import describe_host_or_record
 from actors.control.reports.members.device_files import DeviceFiles
@@ -191,7 +192,9 @@ def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
     views = sorted(cache.meshes.values(), key=lambda view: view.name)
     reports = {view.id: cache.rules(view.id, query.wall) for view in views}
     resolve = cache.lookup(query.wall).resolve_record
-    verdicts = verdicts_of_meshes(reports, source, arguments["destination"], arguments.get("port") or "", resolve)
+    destination, port = arguments["destination"], arguments.get("port") or ""
+    verdicts = verdicts_of_meshes(reports, source, destination, port, resolve)
+    verdicts = after_bridges(verdicts, cache.meshes, source, destination, port, query.wall)
     return combine_verdicts(verdicts, cache.meshes)
 
 

@@ -105,6 +105,11 @@ class Advertisement(Struct, frozen=True, weakref=True):
         """Whether the prefix is that of a mesh, and not a subnet or default route that a node originates."""
         return not self.routes[0].hops[0].is_origin
 
+    @property
+    def is_bridged(self) -> bool:
+        """Whether the routes cross another mesh. Otherwise their advertiser originates the prefix."""
+        return not self.routes[0].hops[-1].is_origin
+
 
 Advertisements = Mapping[IPv6Network, Advertisement]
 GrantLookup = Callable[[str, NodeKey], Grant | None]

@@ -14,6 +14,8 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems import exits, routes
 
 _BY_TENURE = ", because this node is temporary"
+GUESTS_DO_NOT_BRIDGE = "members ignore the routes that a guest bridges"
+CLOSED_TO_GUEST = "this node is a guest that may exchange nothing with that subnet, so it installs no route to it"
 NO_TARGET_ANSWERS = routes.UPLINK_LOST.problem(
     "no target of exitProbe accepts a connection, so this node does not advertise what is behind it"
 )
@@ -44,6 +46,11 @@ def bridged_elsewhere(unbridged_name: str, bridged_name: str) -> Problem:
     both = f"{unbridged_name} and {bridged_name}"
     message = f"other nodes bridge {both}, but this node does not: traffic between them may be lost here"
     return routes.BRIDGED_BY_OTHERS.problem(message)
+
+
+def guest_bridge(mesh_name: str) -> Problem:
+    message = f"this node does not bridge {mesh_name}: it is a guest there, and {GUESTS_DO_NOT_BRIDGE}"
+    return routes.GUEST_BRIDGE.problem(message)
 
 
 def duplicate_mesh_name(name: str, mesh: str) -> Problem:

@@ -19,8 +19,9 @@ from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.model.routes.advertised_routes import Hop
+from smeg.model.routes.advertised_routes import AdvertisedRoute, Hop
 from smeg.model.routes.candidate_routes import CandidateRoute
+from smeg.model.routes.problems import GUESTS_DO_NOT_BRIDGE
 
 Views = Mapping[str, MeshView]
 
@@ -43,9 +44,14 @@ class RouteReports(Struct, frozen=True):
             candidates = self.ranked(prefix)
             listed = (each for each in candidates if only is None or each.mesh == only.id)
             rows += [self._candidate_row(prefix, each, candidates) for each in listed]
+        for view in views:
+            rows += self._ignored_rows(view)
         return {"routes": rows, "offers": [row for view in views for row in self._advertisement_rows(view)]}
 
     def _own_mesh_row(self, view: MeshView) -> RouteRow:
+        rule = "this node is in the mesh"
+        if self.forecast.table.is_barred_from_bridging(view.id):
+            rule += f" as a guest, and {GUESTS_DO_NOT_BRIDGE}"
         return {
             "mesh": view.name,
             "prefix": str(overlay_prefix(view.id)),
@@ -55,7 +61,7 @@ class RouteReports(Struct, frozen=True):
             "bridges": [],
             "state": "chosen",
             "parts": [str(overlay_prefix(view.id))],
-            "rule": "this node is in the mesh",
+            "rule": rule,
         }
 
     def _candidate_row(
@@ -64,15 +70,23 @@ class RouteReports(Struct, frozen=True):
         view = self.views[candidate.mesh]
         installed = [route.prefix for route in self._installed_routes(view, prefix) if route.via == candidate.via]
         state, rule = self.state_and_rule(candidate, candidates, is_used=bool(installed))
+        return {**self._row(view, prefix, candidate.route, state, rule), "parts": [str(each) for each in installed]}
+
+    def _ignored_rows(self, view: MeshView) -> Iterable[RouteRow]:
+        for advertisement, reason in self.forecast.table.routed(view.id).received.ignored():
+            yield self._row(view, advertisement.prefix, advertisement.routes[0], "ignored", reason)
+
+    def _row(self, view: MeshView, prefix: IPv6Network, route: AdvertisedRoute, state: str, rule: str) -> RouteRow:
+        via = route.hops[-1].node
         return {
             "mesh": view.name,
             "prefix": str(prefix),
-            "via": view.display_name(candidate.via),
-            "node": node_id(candidate.via),
-            "path": [view.name, *(self.mesh_name(hop) for hop in reversed(candidate.route.hops) if hop.mesh)],
-            "bridges": [self.bridge_name(view, hop) for hop in reversed(candidate.route.hops)],
+            "via": view.display_name(via),
+            "node": node_id(via),
+            "path": [view.name, *(self.mesh_name(hop) for hop in reversed(route.hops) if hop.mesh)],
+            "bridges": [self.bridge_name(view, hop) for hop in reversed(route.hops)],
             "state": state,
-            "parts": [str(each) for each in installed],
+            "parts": [],
             "rule": rule,
         }
 

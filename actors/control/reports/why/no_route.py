@@ -14,6 +14,7 @@ from smeg.model.host_setup.host_plan import NOT_INTERNET
 from smeg.model.host_setup.kernel_routing import Address
 from smeg.model.routes.advertisement_labels import advertised
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
+from smeg.model.routes.problems import CLOSED_TO_GUEST
 from smeg.util.notation import MAX_NAMED, first_few
 
 
@@ -33,7 +34,7 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
         router = routers[0]
         return f"{router.name} {router.describe_share(to)}, but {_why_unused(routes, router, to)}"
     for view in views:
-        if reason := _why_offline(view, to):
+        if reason := _why_offline(view, to) or _why_ignored(routes, view, to):
             return reason
     if reason := _why_no_exit(routes, to):
         return reason
@@ -61,6 +62,8 @@ def why_unserved(report: ServiceReport) -> str:
 
 def _why_unused(routes: RouteReports, router: SubnetRouter, to: Address) -> str:
     view = router.view
+    if routes.forecast.table.routed(view.id).closed.includes(router.prefix_with(to)):
+        return CLOSED_TO_GUEST
     if router.is_pruned:
         return pruned_reason(view, router.node)
     if not routes.forecast.policy.of(view.id, view.name).imports.permits(router.prefix_with(to)):
@@ -78,6 +81,14 @@ def _why_offline(view: MeshView, to: Address) -> str:
         if key in view.table and prefix in advertised(view.facts.annexes[key]):
             return f"{view.display_name(key)} advertises {prefix}, but {pruned_reason(view, key)}"
     return f"{prefix} is offered in {view.name}, but there is no usable route to it now"
+
+
+def _why_ignored(routes: RouteReports, view: MeshView, to: Address) -> str:
+    for advertisement, reason in routes.forecast.table.routed(view.id).received.ignored():
+        if to in advertisement.prefix:
+            name = view.display_name(advertisement.routes[0].hops[-1].node)
+            return f"{name} advertises {advertisement.prefix}, but {reason}"
+    return ""
 
 
 def _why_no_exit(routes: RouteReports, to: Address) -> str:

@@ -13,6 +13,7 @@ from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
 from typing import NamedTuple
 
+from actors.control.reports.access.guest_crossings import own_refusal
 from actors.control.reports.paths.path_reports import (
     MemberPaths,
     PathReport,
@@ -385,6 +386,9 @@ class Tracer:
         if candidate is None:
             reason = f"{route.prefix} is reached through {view.display_name(route.via)}"
             return self._steps_to_member(view, to, route.via, reason)
+        crosses_bridge = not candidate.route.hops[-1].is_origin
+        if crosses_bridge and (refusal := own_refusal(view, self._own, host_prefix(to), self._wall)):
+            raise _Unreachable(refusal)
         _, reason = self._routes.state_and_rule(candidate, candidates, is_used=True)
         reason = f"{route.prefix} is the most specific route to {to}: {reason}"
         return self._steps_to_member(view, to, route.via, reason) + self._steps_across_bridges(view, to, candidate)
