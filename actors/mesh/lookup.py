@@ -13,12 +13,10 @@ from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import MeshContext
 from actors.mesh.directory import MemberDirectory
-from smeg.acl.guests import NON_GUESTS
-from smeg.acl.signed_rules import rules_of
 from smeg.commands.members import IDENTIFY, IdentifyRequest, IdPrefixMatch
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.crdt.former_members import former_member_error
-from smeg.crdt.inventory import LAST_RANK, DeviceEntry, Entry, Inventory, State
+from smeg.crdt.inventory import LAST_RANK, Inventory, State
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
@@ -34,7 +32,7 @@ from smeg.model.membership.name_resolution import (
     unknown_node,
 )
 from smeg.model.settings import owners
-from smeg.model.settings.tags import GUEST, parse_tags, requested_tags
+from smeg.model.settings.tags import parse_tags, requested_tags
 
 _DeviceAddress = IPv6Address
 _Match = NodeKey | _DeviceAddress
@@ -43,12 +41,6 @@ _Match = NodeKey | _DeviceAddress
 class FoundDevice(NamedTuple):
     primary_peer: NodeKey
     device: Device
-
-
-class NewTags(NamedTuple):
-    tags: frozenset[str]
-    is_guest_inherited: bool = False
-    """Whether `guest` is among them only because the owner is a guest."""
 
 
 def matching_nodes(directory: MemberDirectory, text: str) -> list[NodeKey]:
@@ -213,40 +205,3 @@ def resolved_tags(context: MeshContext, arguments: Mapping[str, Any]) -> frozens
         hint = f"for that person, give --owner {' or '.join(namesakes)}; for somebody else, choose another name"
         raise LocalError("ambiguous-owner", message, f"{hint}; {owners.WHO_IS_WHO}")
     return tags
-
-
-def tags_for_new_machine(context: MeshContext, arguments: Mapping[str, Any]) -> NewTags:
-    """The `resolved_tags` of an invitation or a new device, and `guest` if its `owner` is one. Raises `LocalError`."""
-    found = resolved_tags(context, arguments)
-    if GUEST in found or not arguments.get("owner") or _has_own_use_for_guest_tag(context):
-        return NewTags(found)
-    if _is_guest_owner(context, owners.owner_tag(arguments["owner"])):
-        return NewTags(parse_tags([*found, GUEST]), is_guest_inherited=True)
-    return NewTags(found)
-
-
-def _has_own_use_for_guest_tag(context: MeshContext) -> bool:
-    """Whether the access rules use `tag:guest`, but not `non-guests`. Under such rules, the tag would only give a
-    machine more access."""
-    names = set(rules_of(context.facts.settings.rules.setting).used_names)
-    return f"tag:{GUEST}" in names and NON_GUESTS not in names
-
-
-def _is_guest_owner(context: MeshContext, owner: str) -> bool:
-    """Whether all machines and open invitations of the owner with this id are guests."""
-    inventory = context.inventory
-    machines = [entry for entry in inventory.machines if owner in inventory.tags_of(entry)]
-    are_guests = [_is_guest(inventory, entry) for entry in machines if not entry.state.is_departed]
-    are_guests += (GUEST in token.tags for token in inventory.open_tokens(context.wall()) if owner in token.tags)
-    if not are_guests:
-        # A guest who replaces her only machine stays a guest.
-        are_guests = [_is_guest(inventory, entry) for entry in machines]
-    return bool(are_guests) and all(are_guests)
-
-
-def _is_guest(inventory: Inventory, entry: Entry) -> bool:
-    """Whether a machine has the tag `guest`, or is a device whose peer has it."""
-    if GUEST in inventory.tags_of(entry):
-        return True
-    peer = inventory.nodes.get(entry.peer) if isinstance(entry, DeviceEntry) else None
-    return peer is not None and GUEST in inventory.tags_of(peer)

@@ -1,18 +1,17 @@
-"""Appends a rule to the text of an access rules file, or changes its sources. The rest stays, with its comments."""
+"""Appends a rule to the text of an access rules file. The rest stays, with its comments."""
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from operator import attrgetter
 
 from yaml.nodes import MappingNode, Node, SequenceNode
 
-from smeg.acl.parser import ALL, MAX_TEXT, Rule, canonical_name, read
+from smeg.acl.parser import MAX_TEXT, Rule, read
 from smeg.config.yaml_nodes import compose, is_empty
 from smeg.errors import LocalError
-from smeg.util.replacing import replace
 
 _UNQUOTED_SCALAR = re.compile(r"(?!null$)\w[\w./-]*(:\w[\w-]*)?", re.IGNORECASE)
 """Values that need no quotes. The parser reads `yes` and `010` as text."""
@@ -41,64 +40,8 @@ def with_rule(text: str, source: str, destination: str, ports: Sequence[str]) ->
     raise LocalError("bad-rules", "cannot insert a rule: the text has errors or an unusual layout", hint)
 
 
-def with_sources(text: str, renames: Mapping[int, Mapping[str, Sequence[str]]]) -> str:
-    """The text with other names in the `from` of some rules. `renames` has, by the index of a rule, the names that
-    replace each of its old ones. An omitted `from` counts as `all`. Raises `LocalError`."""
-    parsed = read(text)
-    root = compose(text, MAX_TEXT, lambda *mistake: None)
-    rules = _value_of(root, "allow")
-    if isinstance(rules, SequenceNode) and not parsed.mistakes:
-        edits = {edit for index, names in renames.items() for edit in _source_edits(rules.value[index], names)}
-        changed = text
-        for start, end, new in sorted(edits, reverse=True):
-            changed = changed[:start] + new + changed[end:]
-
-        # An alias may share a changed name with another place, so the result is read again.
-        before = parsed.rules
-        after = read(changed)
-        expected = [_renamed(rule, renames.get(index, {})) for index, rule in enumerate(before.allow)]
-        has_expected_rules = _are_same_rules(after.rules.allow, expected)
-        if has_expected_rules and after.rules.groups == before.groups and not after.mistakes:
-            return changed
-    hint = "change it yourself with `smeg-cli rules edit`"
-    raise LocalError("bad-rules", "cannot change a rule's `from`: the text has errors or an unusual layout", hint)
-
-
 def _are_same_rules(found: Iterable[Rule], expected: Iterable[Rule]) -> bool:
     return list(map(_without_position, found)) == list(map(_without_position, expected))
-
-
-def _renamed(rule: Rule, names: Mapping[str, Sequence[str]]) -> Rule:
-    sources = (new for old in rule.sources for new in names.get(old, (old,)))
-    return replace(rule, sources=tuple(dict.fromkeys(sources)))
-
-
-def _value_of(mapping: Node | None, key: str) -> Node | None:
-    pairs: list[tuple[Node, Node]] = mapping.value if isinstance(mapping, MappingNode) else []
-    return next((value for each, value in pairs if each.value == key), None)
-
-
-def _source_edits(rule: Node, names: Mapping[str, Sequence[str]]) -> Iterator[tuple[int, int, str]]:
-    """The start and the end of each span to replace, and its new text."""
-    sources = _value_of(rule, "from")
-    if sources is None:
-        first_key = rule.value[0][0].start_mark
-        is_flow = isinstance(rule, MappingNode) and rule.flow_style
-        separator = ", " if is_flow else "\n" + " " * first_key.column
-        yield first_key.index, first_key.index, f"from: {_scalar_or_list(names[ALL])}{separator}"
-        return
-
-    nodes = sources.value if isinstance(sources, SequenceNode) else [sources]
-    for node in nodes:
-        new_names = names.get(canonical_name(node.value))
-        if new_names is None:
-            continue
-        if isinstance(sources, SequenceNode):
-            separator = ", " if sources.flow_style else f"\n{' ' * sources.start_mark.column}- "
-            new = separator.join(map(_scalar, new_names))
-        else:
-            new = _scalar_or_list(new_names)
-        yield node.start_mark.index, node.end_mark.index, new
 
 
 def _scalar_or_list(values: Sequence[str]) -> str:

@@ -6,20 +6,18 @@ calls a device a static client, and makes a single file, without the mesh's DNS 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Annotated, NotRequired, TypedDict
 
 from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
-from smeg.api.guests import reach_in_force, take_reach_options
+from smeg.api.guests import IgnoredAnswers
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field, svg
 from smeg.client.device_peers import choose_peer
 from smeg.client.device_warnings import default_endpoint_warning
 from smeg.client.devices import NewDeviceFields, NewFiles, locate_device, new_device
 from smeg.client.exported_devices import new_exported_device
-from smeg.client.guests import ReachOptions, subnets_in, with_guest_tag
 from smeg.client.wg_quick import wg_quick
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.declaration import Http
@@ -33,6 +31,7 @@ from smeg.commands.devices import (
     ExpiringDeviceArguments,
     SwitchedDevice,
 )
+from smeg.commands.invitations import WithReach
 from smeg.commands.routes import PLAN
 from smeg.commands.values import Constraints, InMesh
 from smeg.errors import LocalError
@@ -82,22 +81,14 @@ class FilesWithQr(NewFiles, QrFields):
     """The configuration files of a device, optionally also as QR codes."""
 
 
-class AddFilesRequest(CreateFilesRequest, ReachOptions):
+class AddFilesRequest(CreateFilesRequest, WithReach, IgnoredAnswers):
     """The options of a new device."""
 
 
 @operation(router, Http("POST /meshes/{mesh}/device-files", name="device_add", status=201, query=("qr",)))
 def create_device_files(daemon: Daemon, arguments: AddFilesRequest) -> FilesWithQr:
     """Add a phone or a computer with the WireGuard app. The answer has the only copy of its private key."""
-    options = take_reach_options(arguments)
-    if "reach" in options:
-        arguments["tags"] = with_guest_tag(arguments.get("tags", ()))
-    with reach_in_force(daemon, arguments, options) as warnings:
-        files = _create_files(daemon, arguments, renew=False, reach=options.get("reach", ()))
-    messages = [each["message"] for each in warnings]
-    files["remarks"] = [*messages, *files["remarks"]]
-    files["warnings"] = [*messages, *files["warnings"]]
-    return files
+    return _create_files(daemon, arguments, renew=False, reach=arguments.get("reach"))
 
 
 class RenewFilesRequest(CreateFilesRequest):
@@ -156,16 +147,14 @@ def device_endpoint(daemon: Daemon, arguments: DefaultEndpointRequest) -> Defaul
 
 
 def _create_files(
-    daemon: Daemon, arguments: CreateFilesRequest, *, renew: bool, reach: Iterable[str] = ()
+    daemon: Daemon, arguments: CreateFilesRequest, *, renew: bool, reach: list[str] | None = None
 ) -> FilesWithQr:
     options = CreateFilesRequest(**arguments)
     wants_qr = options.pop("qr", False)
     public_key = options.pop("public_key", None)
     lasts = options.pop("lasts", None)
     is_android = options.pop("android", False)
-    with new_device(
-        daemon.ask, options, public_key, renew, lasts=lasts, is_android=is_android, guest_subnets=subnets_in(reach)
-    ) as files:
+    with new_device(daemon.ask, options, public_key, renew, lasts=lasts, is_android=is_android, reach=reach) as files:
         codes: QrFields = {}
         if wants_qr and files["has_private_key"]:
             codes["qr"] = svg(files["configuration"])

@@ -1,43 +1,73 @@
-"""Implements the REST operations that preview a guest's access rule, and the `reach` of invitations and devices."""
+"""Implements the REST operations that validate a guest's reach, and that show rules for a mesh or a person."""
 
 from __future__ import annotations
 
-from contextlib import AbstractContextManager, nullcontext
-from typing import Annotated, TypedDict
+from typing import Annotated, NotRequired, TypedDict
 
 from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
-from smeg.client.guests import (
-    FirstRules,
-    GuestPlan,
-    GuestRequest,
-    ReachOptions,
-    check_agreed,
-    draft_first_rules,
-    plan_guest,
-    plan_in_force,
-)
+from smeg.client.guests import check_newcomer
 from smeg.client.owners import RuleLine, access_of, rules_naming
 from smeg.commands.declaration import Http
-from smeg.commands.devices import DeviceOptions
-from smeg.commands.invitations import AdmissionArguments
-from smeg.commands.values import Constraints, InMesh, ProblemRow
+from smeg.commands.invitations import Destinations, Tags
+from smeg.commands.rules import RULES, RulesChange
+from smeg.commands.values import Constraints, InMesh, NodeName, ProblemRow
 
 router = APIRouter()
 
 
+class IgnoredAnswers(TypedDict):
+    narrow_rules: NotRequired[bool]
+    """It has no effect."""
+    accept_bridges: NotRequired[bool]
+    """It has no effect."""
+
+
+class GuestRequest(InMesh):
+    owner: Annotated[str, Constraints("dns label as typed", low=1, example="priya")]
+    """The guest."""
+    reach: Destinations
+    """What the guest may reach: `nas` for all ports, `nas:ssh`, `tag:web:80,443` or `192.168.1.0/24:53/udp`."""
+    tags: NotRequired[Tags]
+    """Further ACL tags of her machine."""
+
+
+class GuestPlan(TypedDict):
+    warnings: list[ProblemRow]
+    text: str
+    """The present rules in YAML, which a guest does not change. Empty if the mesh has none."""
+    version: int
+    """The version of these rules."""
+    wide_lines: list[RuleLine]
+    """Always empty."""
+    losses: list[RulesChange]
+    """Always empty."""
+    bridged: list[str]
+    """Always empty."""
+
+
 @operation(router, Http("POST /meshes/{mesh}/guests/check"))
 def check_guest(daemon: Daemon, arguments: GuestRequest) -> GuestPlan:
-    """The rules that an invitation or a device with this `reach` would sign. Nothing is changed."""
-    return plan_guest(daemon.ask, arguments)
+    """Validate the `reach` of an invitation or a device. Nothing is changed."""
+    warnings = check_newcomer(daemon.ask, {**arguments})["warnings"]
+    rules = daemon.ask(RULES({"mesh": arguments["mesh"]}))
+    text = rules["text"] or ""
+    return GuestPlan(warnings=warnings, text=text, version=rules["version"], wide_lines=[], losses=[], bridged=[])
+
+
+class FirstRules(TypedDict):
+    text: str
+    """Rules in YAML under which all but the guests keep their access."""
+    older: list[NodeName]
+    """Always empty."""
 
 
 @operation(router, Http("GET /meshes/{mesh}/rules/first"))
 def first_rules(daemon: Daemon, arguments: InMesh) -> FirstRules:
     """Rules with which a mesh can begin: all but its guests keep their access. Nothing is changed."""
-    return draft_first_rules(daemon.ask, arguments["mesh"])
+    return {"text": daemon.ask(RULES(arguments))["default_text"], "older": []}
 
 
 class OwnerRulesRequest(InMesh):
@@ -53,27 +83,3 @@ def owner_rules(daemon: Daemon, arguments: OwnerRulesRequest) -> OwnerRules:
     """The access rules that name a person. They stay when she is evicted."""
     access = access_of(daemon.ask, arguments["mesh"], arguments["owner"])
     return {"rules": rules_naming(daemon.ask, arguments["mesh"], access)}
-
-
-def take_reach_options(arguments: ReachOptions) -> ReachOptions:
-    """Remove these options from a request, because the daemon does not know them."""
-    taken = ReachOptions(
-        narrow_rules=arguments.pop("narrow_rules", False), accept_bridges=arguments.pop("accept_bridges", False)
-    )
-    if "reach" in arguments:
-        taken["reach"] = arguments.pop("reach")
-    return taken
-
-
-def reach_in_force(
-    daemon: Daemon, machine: AdmissionArguments | DeviceOptions, options: ReachOptions
-) -> AbstractContextManager[list[ProblemRow]]:
-    """See `plan_in_force`. Without `reach`, this does nothing. An empty list is an error, not no limit."""
-    if "reach" not in options:
-        return nullcontext([])
-    mesh = machine["mesh"]
-    owner = machine.get("owner") or ""
-    request = GuestRequest(mesh=mesh, owner=owner, reach=options["reach"], tags=machine.get("tags", []))
-    plan = plan_guest(daemon.ask, request)
-    check_agreed(plan, options)
-    return plan_in_force(daemon.ask, mesh, plan)

@@ -1,9 +1,4 @@
-"""Implements the REST operations that create and list join tokens, and create join codes.
-
-With `reach`, a list of destinations, the invited person is a guest: the access rules (ACL) let her reach only those.
-`as_guest` tags her invitation. `reach_in_force` signs her rule and waits until the members enforce it, before the
-invitation is created. Without `reach`, it does nothing.
-"""
+"""Implements the REST operations that create and list join tokens, and create join codes."""
 
 from __future__ import annotations
 
@@ -12,20 +7,20 @@ from typing import NotRequired, TypedDict
 from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
-from smeg.api.guests import reach_in_force, take_reach_options
+from smeg.api.guests import IgnoredAnswers
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field
-from smeg.client.guests import ReachOptions, as_guest
-from smeg.client.inviting import CODE_SECONDS, create_token, fetch_tokens
+from smeg.client.guests import check_newcomer
+from smeg.client.inviting import CODE_SECONDS, create_token, fetch_tokens, handing_over
 from smeg.client.join_codes import new_join_code
 from smeg.commands.declaration import Http
-from smeg.commands.invitations import AdmissionArguments, InviteRequest, NewToken, Tokens
+from smeg.commands.invitations import AdmissionArguments, CheckedNewcomer, InviteRequest, NewToken, Tokens
 from smeg.commands.values import Changed, InMesh, ProblemRow
 
 router = APIRouter()
 
 
-class InviteWithQrRequest(InviteRequest, QrOption, ReachOptions):
+class InviteWithQrRequest(InviteRequest, QrOption, IgnoredAnswers):
     """The options of a new token."""
 
 
@@ -37,8 +32,8 @@ class Terms(TypedDict):
     """The row `guest-inherited` says what the new node has got from an owner who is a guest."""
 
 
-def _terms(created: NewToken) -> Terms:
-    terms = Terms(warnings=created["warnings"])
+def _terms(checked: CheckedNewcomer, created: NewToken) -> Terms:
+    terms = Terms(warnings=[*checked["warnings"], *created["warnings"]])
     if "ends" in created:
         terms["ends"] = created["ends"]
     return terms
@@ -52,18 +47,14 @@ class Invite(Changed, QrField, Terms):
 @operation(router, Http("POST /meshes/{mesh}/invites", status=201, query=("qr",)))
 def invite(daemon: Daemon, arguments: InviteWithQrRequest) -> Invite:
     """Create a token with which others can join. Needs the mesh's admin key on this node."""
-    options = take_reach_options(arguments)
-    if "reach" in options:
-        # `as_guest` is typed for the options that tokens and codes share. The merge keeps those of a token.
-        arguments = {**arguments, **as_guest(arguments)}
-    with reach_in_force(daemon, arguments, options) as warnings:
-        created = create_token(daemon.ask, arguments)
+    checked = check_newcomer(daemon.ask, arguments)
+    created = create_token(daemon.ask, arguments)
     token = created["token"]
-    created["warnings"] += warnings
-    return {"token": token, **_terms(created), "changed": True, **qr_field(arguments, token)}
+    with handing_over(daemon.ask, arguments, created):
+        return {"token": token, **_terms(checked, created), "changed": True, **qr_field(arguments, token)}
 
 
-class CodeRequest(AdmissionArguments, ReachOptions):
+class CodeRequest(AdmissionArguments, IgnoredAnswers):
     """The options of a new code."""
 
 
@@ -82,14 +73,12 @@ class ShortCode(Changed, Terms):
 @operation(router, Http("POST /meshes/{mesh}/codes", status=201))
 def make_code(daemon: Daemon, arguments: CodeRequest) -> ShortCode:
     """Create a short code with which one machine can join within ten minutes. Needs an admin key on this node."""
-    options = take_reach_options(arguments)
-    admission = as_guest(arguments) if "reach" in options else arguments
-    with reach_in_force(daemon, admission, options) as warnings:
-        code, created, note = new_join_code(daemon.ask, admission, daemon.socket)
+    checked = check_newcomer(daemon.ask, arguments)
+    code, created, note = new_join_code(daemon.ask, arguments, daemon.socket)
     command = f"sudo smeg-cli up {code}"
-    created["warnings"] += warnings
-    terms = _terms(created)
-    return {"code": str(code), "seconds": CODE_SECONDS, "command": command, "note": note, **terms, "changed": True}
+    terms = _terms(checked, created)
+    with handing_over(daemon.ask, arguments, created):
+        return {"code": str(code), "seconds": CODE_SECONDS, "command": command, "note": note, **terms, "changed": True}
 
 
 class ListTokensRequest(InMesh):

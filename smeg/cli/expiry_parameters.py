@@ -9,11 +9,10 @@ from datetime import datetime
 from typing import Any
 
 import click
-from click.core import ParameterSource
 
 from smeg.cli.parameters import Duration
-from smeg.cli.program import report
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
+from smeg.commands.invitations import NewcomerOptions
 from smeg.errors import LocalError
 from smeg.model.devices.device_list import NEVER
 
@@ -76,13 +75,14 @@ def _months_later(start: datetime, months: int) -> datetime:
 
 LASTS = Expiry(ADMIN_CERTIFICATE_LIFETIME)
 lasts_option = click.option(
-    "--lasts", type=LASTS, callback=lambda context, option, value: None if value == NEVER else value,
+    "--lasts", type=LASTS,
     help="End the access of new members after this time, counted from now, such as 30d, 6mo or 1y, or on a date.",
 )  # fmt: skip
 
 
-def warn_of_default_role() -> None:
-    """Warn that a member from `--lasts` may be a peer, unless the user has chosen its `--role`."""
-    if click.get_current_context().get_parameter_source("role") is ParameterSource.DEFAULT:
-        report("warning", "the new machine can become a peer, which relays for others and adds devices")
-        report("hint", "an invitation with `--role client` rules that out")
+def set_lasts(request: NewcomerOptions, lasts: int | None) -> None:
+    """Put the value of `--lasts` into a request."""
+    if lasts == NEVER:
+        request["never_expires"] = True
+    elif lasts:
+        request["lasts"] = lasts

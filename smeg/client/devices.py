@@ -18,10 +18,12 @@ from smeg.client.device_file_names import SPARE_SUFFIX, file_name
 from smeg.client.device_peers import DevicePeer, choose_peer
 from smeg.client.device_plan import FilePlan, plan_files
 from smeg.client.device_warnings import endpoint_warnings, notes, other_warnings
+from smeg.client.guests import add_reach, check_newcomer
 from smeg.client.inviting import may_be_admin
 from smeg.client.polling import poll_for
+from smeg.client.rules_wait import await_guests_left_out
 from smeg.client.wg_quick import DeviceFile
-from smeg.commands.admins import ADMIN_LIST, GRANT
+from smeg.commands.admins import ADMIN_LIST
 from smeg.commands.declaration import Ask
 from smeg.commands.devices import (
     ADD_DEVICE,
@@ -39,9 +41,9 @@ from smeg.commands.devices import (
     FileTemplate,
 )
 from smeg.commands.exits import EXITS
-from smeg.commands.invitations import GUEST_INHERITED, UNRESTRICTED
+from smeg.commands.invitations import GUEST_INHERITED, NewcomerOptions
 from smeg.commands.members import EVICT, MEMBERS, DeviceRow
-from smeg.commands.values import Changed
+from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import MAX_ENDPOINTS, parse_endpoint
 from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
@@ -51,7 +53,7 @@ from smeg.model.devices.proofs import create_proof, device_key
 from smeg.model.routes.load_balancing import part_of
 from smeg.util.dns_labels import label_or_text
 from smeg.util.domains import DEFAULT_ZONE, without_zone
-from smeg.util.prefixes import Network
+from smeg.util.prefixes import Network, parse_networks
 from smeg.util.replacing import replace
 
 GUEST_TAG_SECONDS = 20.0
@@ -89,7 +91,7 @@ class NewFiles(NewDeviceFields):
     """A name for the file that wg-quick and the apps accept."""
     spare_file_name: NotRequired[str]
     ends: NotRequired[int | None]
-    """With `lasts`: when the access ends unless an admin extends it, in seconds since 1970."""
+    """When the access ends unless an admin extends it, in seconds since 1970. A permanent device lacks this field."""
 
 
 class RemovedDevice(DeletedDevice):
@@ -111,7 +113,7 @@ def new_device(
     lasts: int | None = None,
     must_resolve_offline: bool = False,
     is_android: bool = False,
-    guest_subnets: Iterable[Network] = (),
+    reach: list[str] | None = None,
 ) -> Iterator[NewFiles]:
     """Add or `renew` a device, and yield its config files. Without `public_key`, the files hold the only copy of a new
     private key, so a new device is removed again if the `with` block raises.
@@ -119,11 +121,17 @@ def new_device(
     Before anything is changed, `warn` gets the reasons why the device may be unable to connect. It may raise to abort.
     `lasts` is an expiry that an admin can extend, in seconds. `must_resolve_offline` asks for a second DNS server.
     `is_android` leaves that out where it can: see `FilePlan.for_android`.
-    `guest_subnets` are those that a guest may reach. The file routes them, or a warning says why it cannot.
+    `reach` is added to that of the owner after the `with` block. A guest's file routes the subnets in her reach, or a
+    warning says why it cannot.
     """
     mesh = options["mesh"]
     if lasts:
         _check_may_limit(ask, options, renew)
+    newcomer = NewcomerOptions(mesh=mesh) if renew else _newcomer_options(options, lasts, reach)
+    checked = check_newcomer(ask, newcomer)
+    if checked["uses_exit"]:
+        options = {"exit": True, **options}
+
     if renew:
         peer, name = locate_device(ask, mesh, options["name"], options.get("peer"))
         options = {**options, "name": name}
@@ -132,7 +140,7 @@ def new_device(
         peer = choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
     with peer.parsing():
         plan = replace(_plan(peer, options, renew), must_resolve_offline=must_resolve_offline)
-        plan, unrouted = _with_routes(plan, guest_subnets)
+        plan, unrouted = _with_routes(plan, parse_networks(checked["subnets"]))
         if is_android:
             plan = plan.for_android()
         private_key, arguments = _request_with_key(options, plan, public_key)
@@ -144,22 +152,24 @@ def new_device(
     if renew:
         added = peer.ask(RENEW_DEVICE({**arguments, "replaces": plan.device.get("wireguard")}))
     else:
-        added = peer.ask(ADD_DEVICE(arguments))
+        added = peer.ask(ADD_DEVICE({**arguments, **newcomer}))
 
     try:
         with peer.parsing():
             files = _build_files(plan, added, private_key)
         files["warnings"] += unrouted
         files["remarks"] += [*unrouted, *spare_remarks]
-        is_temporary = bool(lasts or (options.get("owner") and options.get("expires")))
-        _explain_access(files, added, is_temporary)
+        _add_remarks(files, [*checked["warnings"], *added.get("access_warnings", ())])
+        if "ends" in added:
+            files["ends"] = added["ends"]
         if added.get("guest"):
             await_guest_tag(peer, mesh, added["name"])
-        if lasts:
-            limited = ask(GRANT({"mesh": mesh, "node": added["address"], "lasts": lasts}))
-            files["ends"] = limited["ends"]
-            files["remarks"] += (each["message"] for each in limited["warnings"])
+            if not renew:
+                _add_remarks(files, map(problem_row, await_guests_left_out(ask, mesh)))
+        if reach:  # The device's name may have made a destination ambiguous.
+            check_newcomer(ask, newcomer)
         yield files
+        add_reach(ask, newcomer)
     except BaseException as error:
         if not renew:
             undo_add(peer.ask, mesh, added["name"], arguments["wireguard"])
@@ -180,13 +190,22 @@ def _with_routes(plan: FilePlan, networks: Iterable[Network]) -> tuple[FilePlan,
     return plan, warnings
 
 
-def _explain_access(files: NewFiles, added: AddedDevice, is_temporary: bool) -> None:
-    if added.get("guest_inherited"):
-        files["remarks"].append(f"{GUEST_INHERITED.message}; {GUEST_INHERITED.hint}")
-    if added.get("unrestricted") and (is_temporary or added.get("guest")):
-        warning = f"{UNRESTRICTED.message}; {UNRESTRICTED.hint}"
-        files["warnings"].append(warning)
-        files["remarks"].append(warning)
+def _newcomer_options(options: DeviceOptions, lasts: int | None, reach: list[str] | None) -> NewcomerOptions:
+    newcomer = NewcomerOptions(mesh=options["mesh"], owner=options.get("owner"), tags=options.get("tags", []))
+    if lasts:
+        newcomer["lasts"] = lasts
+        newcomer["never_expires"] = False  # That is about `expires` then.
+    if reach is not None:
+        newcomer["reach"] = reach
+    return newcomer
+
+
+def _add_remarks(files: NewFiles, problems: Iterable[ProblemRow]) -> None:
+    for problem in problems:
+        remark = f"{problem['message']}; {problem['hint']}"
+        files["remarks"].append(remark)
+        if problem["code"] != GUEST_INHERITED:
+            files["warnings"].append(remark)
 
 
 def await_guest_tag(peer: DevicePeer, mesh: str, name: str) -> None:

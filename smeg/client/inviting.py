@@ -2,19 +2,33 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from smeg.client.codes.code_offering import offer_token, request_port_mapping
 from smeg.client.codes.short_codes import Code, easiest_endpoint, lan_endpoint
+from smeg.client.guests import add_reach
+from smeg.client.rules_wait import await_guests_left_out
 from smeg.commands.admins import ADMIN_LIST
 from smeg.commands.declaration import Ask
-from smeg.commands.invitations import INVITE, LIST_TOKENS, AdmissionArguments, InviteRequest, NewToken, TokenRow, Tokens
+from smeg.commands.invitations import (
+    CANCEL_TOKEN,
+    INVITE,
+    LIST_TOKENS,
+    AdmissionArguments,
+    InviteRequest,
+    NewToken,
+    TokenRow,
+    Tokens,
+)
 from smeg.commands.members import MEMBERS
 from smeg.commands.node import STATUS
+from smeg.commands.values import ProblemRow, problem_row
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.edges.control import default_socket
 from smeg.edges.control_socket.control_group import group_of
-from smeg.errors import LocalError, RemoteError
+from smeg.errors import LocalError, RemoteError, SmegError
 from smeg.wire.ports import in_words, inviter_ports
 
 CODE_SECONDS = 600
@@ -23,10 +37,43 @@ CODE_TOKEN_SECONDS = 3600
 
 
 def create_token(ask: Ask, arguments: InviteRequest) -> NewToken:
-    response = ask(INVITE(arguments))
-    if response["token"].isascii() and response["token"].isprintable():
-        return response
-    raise RemoteError("bad-reply", "smeg-node sent a malformed token", "please report it")
+    """A guest's token is returned only once the online members leave guests out. Raises `SmegError`."""
+    created = ask(INVITE(arguments))
+    if not (created["token"].isascii() and created["token"].isprintable()):
+        raise RemoteError("bad-reply", "smeg-node sent a malformed token", "please report it")
+    if created["guest"]:
+        with cancelled_on_failure(ask, arguments["mesh"], created):
+            created["warnings"] += map(problem_row, await_guests_left_out(ask, arguments["mesh"]))
+    return created
+
+
+@contextmanager
+def handing_over(ask: Ask, admission: AdmissionArguments, created: NewToken) -> Iterator[None]:
+    """Deliver a token or its code in the `with` block. Then its `reach` is added. Raises `SmegError`."""
+    with cancelled_on_failure(ask, admission["mesh"], created):
+        yield
+        add_reach(ask, admission)
+
+
+@contextmanager
+def cancelled_on_failure(ask: Ask, mesh: str, created: NewToken) -> Iterator[None]:
+    try:
+        yield
+    except BaseException as cause:
+        try:
+            ask(CANCEL_TOKEN({"mesh": mesh, "token": created["id"]}))
+        except SmegError as error:
+            message = f"{str(cause) or 'interrupted'}; and the token could not be cancelled: {error.problem.message}"
+            hint = f"run `smeg-cli cancel-token {mesh} {created['id']}`"
+            raise LocalError(error.problem.code, message, hint) from cause
+        raise
+
+
+def default_role_warnings(admission: AdmissionArguments, created: NewToken) -> Iterator[ProblemRow]:
+    """Warn that a temporary member may be a peer, unless the user has chosen its role."""
+    if "lasts" in admission and "role" not in admission and created["role"] == "peer":
+        message = "the new machine can become a peer, which relays for others and adds devices"
+        yield {"code": "default-role", "message": message, "hint": "an invitation with `--role client` rules that out"}
 
 
 def create_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path | None) -> tuple[Code, NewToken]:
@@ -45,7 +92,8 @@ def create_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path 
     lan = lan_endpoint(endpoints, advertised)
     listening = lan or advertised
     group = group_of(control_socket or default_socket())
-    number, words = offer_token(created["token"], CODE_SECONDS, listening.port, group)
+    with cancelled_on_failure(ask, permissions["mesh"], created):
+        number, words = offer_token(created["token"], CODE_SECONDS, listening.port, group)
 
     if is_private(listening.host) and _uses_port_mapping(ask):
         mapped = request_port_mapping(listening.port)

@@ -13,10 +13,10 @@ from smeg.client.codes.code_boxes import seal_box
 from smeg.client.codes.long_code_client import fetch_boxes
 from smeg.client.codes.short_codes import Code, LongCode, easiest_endpoint, lan_endpoint, new_long_code
 from smeg.client.configuring import config_or_defaults
-from smeg.client.inviting import CODE_SECONDS, create_code, create_token, private_address_note
+from smeg.client.inviting import CODE_SECONDS, cancelled_on_failure, create_code, create_token, private_address_note
 from smeg.client.polling import poll_for
 from smeg.commands.declaration import Ask
-from smeg.commands.invitations import CANCEL_TOKEN, CODE_PEER, PUBLISH_CODE, AdmissionArguments, CodePeer, NewToken
+from smeg.commands.invitations import CODE_PEER, PUBLISH_CODE, AdmissionArguments, CodePeer, NewToken
 from smeg.documents.endpoints import is_private, parse_endpoint
 from smeg.documents.keys import base64
 from smeg.edges.system.interfaces import read_local_networks
@@ -51,13 +51,10 @@ def new_join_code(ask: Ask, permissions: AdmissionArguments, control_socket: Pat
         return JoinCode(short, created, private_address_note(ask, short))
 
     created = create_token(ask, {**permissions, "uses": 1, "expires": CODE_SECONDS})
-    try:
+    with cancelled_on_failure(ask, permissions["mesh"], created):
         box = seal_box(created["token"], code.words, os.urandom)
         ask(PUBLISH_CODE({"mesh": permissions["mesh"], "token": created["id"], "box": base64(box)}))
         _await_box(code, box, peer["name"])
-    except LocalError:
-        ask(CANCEL_TOKEN({"mesh": permissions["mesh"], "token": created["id"]}))
-        raise
     where = " at a private address" if is_private(code.endpoint.host) else ""
     return JoinCode(code, created, f"{peer['name']} serves this code{where}")
 

@@ -93,10 +93,6 @@ def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
     return OwnerAccess(next(iter(examples)), machines, tokens, roles, reaches[0] if reaches else None)
 
 
-def rule_lines(lines: Iterable[tuple[int, str]]) -> list[RuleLine]:
-    return [{"line": number, "text": text} for number, text in lines]
-
-
 def rules_naming(ask: Ask, mesh: str, access: OwnerAccess) -> list[NamingLine]:
     """The lines of the access rules that name this person. Raises `LocalError`."""
     held: list[OwnedMachine | OwnedToken | OwnedRole | OwnedReach] = [*access.machines, *access.tokens]

@@ -1,4 +1,4 @@
-"""Waits until this host, or every online member, enforces the access rules (ACL) that a command has just signed."""
+"""Waits until this host enforces new access rules (ACL), or until the tables of all online members leave guests out."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from smeg.commands.rules import RULES, EnforcingMember
 from smeg.edges.system.commands import find_program
 from smeg.errors import LocalError, Problem
 from smeg.problems.host import ACL_FAILED_CLOSED, ACL_FAILED_OPEN, ACL_OUTDATED
+from smeg.util.notation import first_few
 
 LOAD_TIMEOUT_SECONDS = 20.0
 """In a mesh of thousands of members, loading the nftables table takes several seconds."""
@@ -44,21 +45,22 @@ def await_missing_nftables(ask: Ask, mesh: str) -> Problem | None:
     return None if find_program("nft") else await_rules_loaded(ask, mesh, version=0)
 
 
-def await_rules_enforced(ask: Ask, mesh: str, version: int) -> list[EnforcingMember]:
-    """Wait until all online members enforce `version`. Returns the offline ones that do not. Raises `LocalError`."""
-    hint = "see `smeg-cli rules status`, and run this command again"
+def await_guests_left_out(ask: Ask, mesh: str) -> list[Problem]:
+    """Wait until no online member admits the mesh's whole prefix, which has a new guest's address too. Returns a
+    warning if offline ones may. Raises `LocalError`."""
     waiting: list[EnforcingMember] = []
     for _ in poll_for(LOAD_TIMEOUT_SECONDS):
-        rules = ask(RULES({"mesh": mesh}))
-        if rules["highest"] < version:  # The answer is from before the signature.
-            continue
-        if rules["version"] != version or rules["lost"]:
-            raise LocalError("rules-changed", "the rules were changed again meanwhile", hint)
-
-        others = [row for row in rules["members"] if row["state"] != "enforced"]
-        waiting = [row for row in others if row["alive"] or row["state"] == "not yet"]
+        members = ask(RULES({"mesh": mesh}))["members"]
+        admitting = [row for row in members if row["has_tunnels"] and not row["lists_addresses"]]
+        waiting = [row for row in admitting if row["alive"] or row["state"] == "not yet"]
         if not waiting:
-            return others
-    reasons = "".join(f"; {row['name']}: {row['problem'] or 'no confirmation'}" for row in waiting)
-    message = f"not all online members enforce the rules after {LOAD_TIMEOUT_SECONDS:g} s{reasons}"
-    raise LocalError("rules-not-enforced", message, hint)
+            return [_offline_warning(admitting)] if admitting else []
+    reasons = "; ".join(f"{row['name']}: {row['problem'] or 'no confirmation'}" for row in waiting)
+    message = f"not all online members leave guests out after {LOAD_TIMEOUT_SECONDS:g} s: {reasons}"
+    raise LocalError("rules-not-enforced", message, "see `smeg-cli rules status`, and run this command again")
+
+
+def _offline_warning(members: list[EnforcingMember]) -> Problem:
+    names = first_few(row["name"] for row in members)
+    message = f"these members are offline, and have not confirmed that they limit guests: {names}"
+    return Problem("rules-not-everywhere", message, "see `smeg-cli rules status`")

@@ -8,9 +8,9 @@ IPv4 address. A "range" is the mapped subnet (1:1 NAT) of a shared subnet.
 from typing import Annotated, Any, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.invitations import Tags, WithOwner
+from smeg.commands.invitations import Lasts, Tags, WithOwner, WithReach
 from smeg.commands.members import ChosenOptions, DeviceRow
-from smeg.commands.values import Changed, Constraints, InMesh, MeshName
+from smeg.commands.values import Changed, Constraints, InMesh, MeshName, ProblemRow
 
 MAX_DEVICE_LIFETIME = 10 * 365 * 24 * 3600
 """The longest lifetime of a device, in seconds."""
@@ -46,14 +46,14 @@ class _ChangedDevice(Changed):
 
 
 class DeviceAccess(TypedDict):
-    """The daemon that the user has asked adds these fields, and only those that are true."""
+    """The daemon that the user has asked adds these fields."""
 
     guest: NotRequired[bool]
     """Whether the device is new, or was renewed on another peer, and has the tag `guest`."""
-    guest_inherited: NotRequired[bool]
-    """Whether it has got that tag because its owner is a guest."""
-    unrestricted: NotRequired[bool]
-    """Whether the device is new, and the mesh has no access rules."""
+    ends: NotRequired[int]
+    """When the access of a new device ends, in seconds since 1970, unless it is permanent."""
+    access_warnings: NotRequired[list[ProblemRow]]
+    """For a new device, like the `warnings` of a new token."""
 
 
 class AddedDevice(_ChangedDevice, DeviceAccess):
@@ -121,14 +121,17 @@ class DeviceOptions(InMesh, ConfigFileOptions, AtPeer, WithOwner):
     spare: NotRequired[str | None]
     """The name or id of another peer. The device gets a second file, which connects to that peer."""
     never_expires: NotRequired[bool]
-    """Whether a device that is renewed loses its expiry. It has no effect together with `expires`."""
+    """Whether a renewed device loses its expiry, or a new one does not inherit that of an `owner` who is a guest. It
+    has no effect together with `expires`."""
 
 
-class AddDeviceRequest(DeviceOptions, _MayBeFromAdmin):
+class AddDeviceRequest(DeviceOptions, WithReach, _MayBeFromAdmin):
     """`networks` and `endpoint` are the effective values in the file. `options` records what the user specified."""
 
     wireguard: str
     """The public WireGuard key of the device."""
+    lasts: NotRequired[Lasts]
+    """For a new device: how long its access lasts. Unlike `expires`, this can be extended."""
     domain: NotRequired[str]
     """The mesh's search domain."""
     options: NotRequired[ChosenOptions]

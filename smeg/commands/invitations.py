@@ -6,13 +6,13 @@ from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME, MAX_USES
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import MemberPermissions, RoleName
 from smeg.commands.values import Changed, Constraints, InMesh, ProblemRow
-from smeg.errors import Problem
 
 TOKEN_HOURS = 24
 """How long a token is valid by default."""
 Prefixes = Annotated[list[str], Constraints("prefixes", example=["2001:db8:1::/48"])]
 Tags = Annotated[list[str], Constraints("tags", example=["server"])]
 Lasts = Annotated[int, Constraints("duration", low=1, high=ADMIN_CERTIFICATE_LIFETIME, example=2592000)]
+Destinations = Annotated[list[str], Constraints(low=1, high=64, example=["nas:ssh"])]
 
 
 class WithOwner(TypedDict):
@@ -20,7 +20,45 @@ class WithOwner(TypedDict):
     """The person to whom the machine belongs. Access rules name that person's machines as `user:NAME`."""
 
 
-class AdmissionArguments(InMesh, WithOwner):
+class WithReach(TypedDict):
+    reach: NotRequired[Destinations]
+    """Make the new machine a guest, and add these to what its `owner` may reach: `nas` for all ports, `nas:ssh`,
+    `tag:web:80,443` or `192.168.1.0/24:53/udp`."""
+
+
+class NewcomerOptions(InMesh, WithOwner, WithReach):
+    """The options that invitations and new devices share. With `reach`, the daemon only makes the machine a guest:
+    `smeg/client/guests.py` adds to the reach."""
+
+    tags: NotRequired[Tags]
+    """The ACL tags of the new machine."""
+    lasts: NotRequired[Lasts]
+    """How long the new machine has access, counted from now. Default: permanently, or until the latest expiry of an
+    `owner` who is a guest."""
+    never_expires: NotRequired[bool]
+    """Whether the access is permanent even if the `owner` is a guest."""
+
+
+class CheckNewcomerRequest(NewcomerOptions):
+    meshes: NotRequired[dict[str, str]]
+    """The daemon sets this: the names of this node's meshes, by id."""
+
+
+class CheckedNewcomer(TypedDict):
+    subnets: list[str]
+    """For a guest: the subnets in the reach that she will have."""
+    uses_exit: bool
+    """Whether the request's `reach` has the internet."""
+    warnings: list[ProblemRow]
+
+
+CHECK_NEWCOMER = Command(
+    "check-newcomer", CheckNewcomerRequest, CheckedNewcomer, "Validate an invitation or a new device.",
+    actor="mesh",
+)  # fmt: skip
+
+
+class AdmissionArguments(NewcomerOptions):
     role: NotRequired[RoleName]
     """With `client`, the new node can only be a client. Default: `peer`, but `client` with `reach`, or if the `owner`
     is a guest."""
@@ -28,18 +66,11 @@ class AdmissionArguments(InMesh, WithOwner):
     """The subnets that the new node may share or advertise."""
     exit: NotRequired[bool]
     """Whether the new node may be an exit node."""
-    tags: NotRequired[Tags]
-    """The ACL tags of the new node."""
     ephemeral: NotRequired[bool]
     """Whether the new node leaves when its daemon is stopped, and is hidden when it has been offline for ten
     minutes."""
     via: NotRequired[Annotated[list[str], Constraints(example=["mesh.example.org"])]]
     """Up to four names or addresses, with or without a port, at which any peer may admit the new node."""
-    lasts: NotRequired[Lasts]
-    """How long the new node has access, counted from now. Default: permanently, or until the latest expiry of an
-    `owner` who is a guest."""
-    never_expires: NotRequired[bool]
-    """Whether the access is permanent even if the `owner` is a guest."""
 
 
 class InviteRequest(AdmissionArguments):
@@ -56,21 +87,15 @@ class NewToken(Changed):
     """The id that `list-tokens` shows. It is not secret."""
     ends: NotRequired[int]
     """When the access of the token's users ends, in seconds since 1970, unless it is permanent."""
+    guest: bool
+    """Whether the token's users are guests."""
+    role: RoleName
     warnings: list[ProblemRow]
-    """The members that do not enforce the expiry, that no rules limit a guest or a temporary member, and that the new
-    node is a guest because its owner is one."""
+    """The members that do not enforce the expiry, that no rules limit a temporary member, and `GUEST_INHERITED`."""
 
 
-UNRESTRICTED = Problem(
-    "no-rules",
-    "the mesh has no access rules (ACL), so the new machine may reach every member and shared subnet",
-    "to limit a guest, give --owner NAME and --reach MACHINE:PORT, as in --reach nas:ssh",
-)
-GUEST_INHERITED = Problem(
-    "guest-inherited",
-    "the new machine is a guest, like its owner's other machines and invitations",
-    "`smeg-cli revoke MACHINE --tag guest` makes it a non-guest",
-)
+GUEST_INHERITED = "guest-inherited"
+"""The code of the notice that says what a new machine has got from an owner who is a guest."""
 
 
 INVITE = Command(

@@ -15,6 +15,7 @@ from smeg.client.device_peers import choose_peer
 from smeg.client.devices import NewFiles, await_guest_tag, new_device
 from smeg.client.inviting import CODE_SECONDS, create_token
 from smeg.client.people import has_departed
+from smeg.client.rules_wait import await_guests_left_out
 from smeg.commands.admins import ADMIN_LIST, GRANT
 from smeg.commands.declaration import Ask
 from smeg.commands.devices import DeviceOptions
@@ -144,6 +145,7 @@ class Leases:
             if GUEST in tags:
                 peer = choose_peer(self._ask, {"mesh": self.mesh, "peer": options.get("peer")})
                 await_guest_tag(peer, self.mesh, files["name"])
+                await_guests_left_out(self._ask, self.mesh)
             return files
 
     def device_pool(self, policy: Policy) -> DevicePool:

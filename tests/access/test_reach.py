@@ -1,4 +1,4 @@
-"""`--reach` signs a guest's rule before it invites her, or else changes nothing."""
+"""`--reach` adds to a guest's reach and leaves the ACL alone. A command that fails adds nothing."""
 
 import json
 from ipaddress import IPv6Network
@@ -8,32 +8,26 @@ import pytest
 
 from smeg.acl.services import read_service
 from smeg.api import devices, invitations
-from smeg.api.guests import check_guest, first_rules
+from smeg.api.guests import check_guest
 from smeg.errors import LocalError
+from smeg.model.settings.owners import owner_tag
+from smeg.model.settings.reaches import as_texts
 from tests.access.company import Company
 from tests.mesh.admins_world import MESH
 
 pytestmark = pytest.mark.slow
 
 INVITE = "invite", "--owner", "priya", "--reach", "nas:ssh"
-HER_RULE = "{from: user:priya, to: nas, ports: ssh}"
 
 
 @pytest.fixture
-def world(monkeypatch):
-    """An admin and a NAS without rules. Simulated time passes while a command waits."""
+def world():
+    """An admin and a NAS without rules."""
     world = Company(3)
     admin, nas, _ = world.hosts
     nas.reset("nas")
     world.hire(nas)
     admin.does("rules", "remove", "--yes")
-
-    def poll_for(seconds):
-        for _ in range(int(seconds)):
-            yield
-            world.run(1)
-
-    monkeypatch.setattr("smeg.client.rules_wait.poll_for", poll_for)
     return world
 
 
@@ -43,7 +37,8 @@ def admin(world):
 
 
 @pytest.fixture
-def daemon(admin):
+def daemon(admin, monkeypatch):
+    monkeypatch.setattr("smeg.client.rules_wait.poll_for", admin.poll_for)
     return SimpleNamespace(ask=lambda call: admin._send(None, call, None))
 
 
@@ -60,34 +55,39 @@ def open_ports(host, source):
     return [port for port in (22, 80) if host.table.allows(IPv6Network(source), *read_service(f"{port}/tcp"))]
 
 
+def reach(admin):
+    admin.world.run(2)
+    return as_texts(admin.view.facts.settings.reaches.get(owner_tag("priya"), ()))
+
+
 def refusal(admin, *argv):
-    before = rules(admin), admin.shows("list-tokens")
+    def state():
+        return reach(admin), rules(admin), admin.shows("list-tokens"), admin.shows("device", "list")
+
+    before = state()
     error = admin.refuses(*argv)
-    assert (rules(admin), admin.shows("list-tokens")) == before
+    assert state() == before
     return error
 
 
+def add_phone(admin, *options, name="phone"):
+    return admin.does("device", "add", name, "--public-key", admin.new_key(), *options)
+
+
 @pytest.mark.also_quick
-def test_she_is_invited_once_the_members_enforce_her_rule(world):
+def test_she_is_invited_once_the_members_leave_her_out_and_reaches_only_her_reach(world):
     admin, nas, laptop = world.hosts
-    done = admin.cli("--json", *INVITE)
+    done = admin.cli("--json", *INVITE, "--yes")
     assert (done.exit_code, done.stderr) == (0, "")
-    token = json.loads(done.stdout)["token"]
-    assert {row["state"] for row in admin.shows("rules", "status")["members"]} == {"enforced"}
-    first = rules(admin)
-    assert f"allow:\n  - {{from: non-guests}}\n  - {HER_RULE}\n" in first
-    laptop.join(token)
+    assert all(row["lists_addresses"] for row in admin.shows("rules", "status")["members"])
+    laptop.join(json.loads(done.stdout)["token"])
     assert [open_ports(host, laptop.view.address) for host in (nas, admin)] == [[22], []]
     assert open_ports(nas, admin.view.address) == [22, 80]
-
-    admin.does("device", "add", "phone", "--public-key", admin.new_key(), *INVITE[1:])
-    assert rules(admin) == first
     (row,) = (row for row in admin.shows("members")["members"] if row["name"] == laptop.name)
     assert (row["role"], "guest" in row["tags"]) == ("client", True)
 
-    removed = admin.does("evict-owner", "priya")
-    assert removed["rules"] == [{"line": 3, "text": HER_RULE}]
-    assert "rule-remains" in [each["code"] for each in removed["warnings"]]
+    add_phone(admin, "--owner", "priya", "--reach", "nas:80")
+    assert (open_ports(nas, laptop.view.address), rules(admin)) == ([22, 80], None)
 
 
 def test_a_refused_command_changes_nothing(admin, tmp_path):
@@ -96,40 +96,20 @@ def test_a_refused_command_changes_nothing(admin, tmp_path):
     assert "--owner" in refusal(admin, "invite", "--reach", "nas")["message"]
     assert "did you mean nas?" in refusal(admin, *INVITE, "--reach", "naas")["message"]
     refusal(admin, *INVITE, "--output", str(tmp_path / "missing" / "token"))
-    apply(admin, "allow: [{to: nas}]")
-    assert "line 1: allow: [{to: nas}]" in refusal(admin, *INVITE, "--yes")["message"]
-    apply(admin, "allow: []", trial=600)
-    assert refusal(admin, *INVITE)["code"] == "rules-on-trial"
+    refusal(admin, "device", "add", "nas", *INVITE[1:])
 
 
-def test_the_api_narrows_the_rules_only_when_told_to(admin, daemon):
+def test_the_api_leaves_the_rules_alone_and_accepts_the_answers_to_no_question(admin, daemon):
     apply(admin, "allow:\n- {from: all}\n")
+    before = rules(admin)
     request = {"mesh": MESH, "owner": "priya", "reach": ["nas:ssh"]}
     plan = check_guest(daemon, request)
-    assert plan["wide_lines"] == [{"line": 2, "text": "{from: all}"}]
-    with pytest.raises(LocalError, match="would reach more by line 2"):
-        invitations.invite(daemon, {**request})
+    assert (plan["text"], plan["wide_lines"], reach(admin)) == (before, [], [])
     with pytest.raises(LocalError, match="needs --owner and --reach"):
         invitations.invite(daemon, {**request, "reach": []})
-    devices.create_device_files(daemon, {**request, "name": "phone", "narrow_rules": True})
-    assert f"- {{from: non-guests}}\n- {HER_RULE}\n" in rules(admin)
+    devices.create_device_files(daemon, {**request, "name": "phone", "narrow_rules": True, "accept_bridges": False})
+    assert (reach(admin), rules(admin)) == (["nas:ssh"], before)
     assert "guest" in admin.shows("device", "list")["devices"][0]["tags"]
-
-
-def test_a_user_at_a_terminal_is_asked(admin, monkeypatch):
-    apply(admin, "allow:\n- {from: all}\n")
-    monkeypatch.setattr("click.testing._NamedTextIOWrapper.isatty", lambda stream: True, raising=False)
-    declined = admin.cli(*INVITE, input="n\n")
-    assert "line 2: {from: all}" in declined.stderr
-    assert (declined.exit_code != 0, "priya" in rules(admin)) == (True, False)
-    assert "smeg1." in admin.cli(*INVITE, input="y\n").stdout
-    assert f"- {{from: non-guests}}\n- {HER_RULE}\n" in rules(admin)
-
-
-def test_a_machine_that_has_the_tag_already_loses_nothing_unasked(admin, daemon):
-    admin.does("grant", admin.add_device("kiosk"), "--tag", "guest")
-    assert "kiosk would lose everything" in refusal(admin, *INVITE, "--yes")["message"]
-    assert first_rules(daemon, {"mesh": MESH}) == {"text": "allow:\n  - {from: non-guests}\n", "older": []}
 
 
 def test_a_token_from_the_api_is_a_guests_and_says_what_stays_unlimited(admin, daemon):
@@ -137,44 +117,54 @@ def test_a_token_from_the_api_is_a_guests_and_says_what_stays_unlimited(admin, d
     created = invitations.invite(daemon, {"mesh": MESH, "owner": "priya", "reach": ["nas"], "uses": 2})
     assert [each["code"] for each in created["warnings"]] == ["owner-not-limited"]
     (token,) = admin.shows("list-tokens")["tokens"]
-    assert (token["role"], token["uses"], "guest" in token["tags"]) == ("client", 2, True)
+    assert (token["role"], token["uses"], "guest" in token["tags"], reach(admin)) == ("client", 2, True, ["nas"])
 
 
-def test_other_names_keep_their_machines_and_hers_must_be_unambiguous(admin):
-    old = admin.add_device("printer")
-    apply(admin, "allow: [{from: printer, to: nas}]")
-    admin.does("evict", old, "--yes")
-    new = admin.add_device("printer")
-    assert "printer" in refusal(admin, *INVITE, "--reach", "printer")["message"]
-    admin.does(*INVITE)
-    assert open_ports(admin.world.hosts[1], new) == []
-
-
-def test_an_offline_member_is_named_and_a_silent_one_prevents_the_invitation(world, monkeypatch):
+def test_a_silent_member_prevents_a_guest_and_an_offline_one_is_named(world, monkeypatch):
     admin, nas, _ = world.hosts
     world.cut_off(nas)
     with monkeypatch.context() as patch:
-        patch.setattr("smeg.client.rules_wait.LOAD_TIMEOUT_SECONDS", 2)
-        error = admin.refuses(*INVITE)
-    assert "nas: no confirmation" in error["message"]
-    assert "stays in force" in error["message"]
-    assert admin.shows("list-tokens")["tokens"] == []
+        patch.setattr("smeg.client.rules_wait.LOAD_TIMEOUT_SECONDS", 1)
+        for argv in (INVITE, ("invite", "--tag", "guest"), ("device", "add", "phone", *INVITE[1:])):
+            assert "nas: no confirmation" in admin.refuses(*argv)["message"]
+    assert reach(admin) == admin.shows("list-tokens")["tokens"] == admin.shows("device", "list")["devices"] == []
     nas.kill()
     world.run(120)
     done = admin.cli("--json", *INVITE)
     assert json.loads(done.stdout)["token"]
-    assert "until they have the rules: nas" in " ".join(done.stderr.split())
+    assert "that they limit guests: nas" in " ".join(done.stderr.split())
 
 
-def test_the_name_of_an_evicted_person_is_refused_while_the_rules_mean_her(world):
-    admin, nas, laptop = world.hosts
-    admin.add_device("tablet")
-    admin.do("grant", node="tablet", tags=["sso--aaaa", "sso-name--priya"])
-    apply(admin, "allow:\n- {from: non-guests}\n- {from: user:priya, to: nas, ports: 80}\n")
-    admin.does("evict-owner", "priya")
-    error = refusal(admin, *INVITE)
-    assert (error["code"], "sso--aaaa" in error["message"]) == ("ambiguous-owner", True)
+def test_the_reach_of_a_person_whose_access_has_ended_is_replaced(world):
+    admin = world.hosts[0]
+    admin.does(*INVITE, "--lasts", "1m")
+    world.run(70)
+    admin.does("invite", "--owner", "priya", "--reach", "nas:80")
+    assert reach(admin) == ["nas:80"]
 
-    apply(admin, "allow:\n- {from: non-guests}\n")
-    laptop.join(admin.does(*INVITE)["token"])
-    assert open_ports(nas, laptop.view.address) == [22]
+    admin.does("cancel-token", admin.shows("list-tokens")["tokens"][0]["id"])
+    admin.does("invite", "--owner", "priya", "--tag", "guest")
+    assert reach(admin) == []
+
+
+def test_without_rules_a_new_temporary_person_needs_a_reach(admin, daemon):
+    temporary = "--owner", "priya", "--lasts", "1d"
+    for command in (("invite",), ("device", "add", "phone")):
+        error = refusal(admin, *command, *temporary)
+        assert (error["code"], "--reach all" in error["hint"]) == ("reach-needed", True)
+    with pytest.raises(LocalError, match="say what priya may reach"):
+        invitations.invite(daemon, {"mesh": MESH, "owner": "priya", "lasts": 60})
+
+    admin.does("invite", *temporary, "--reach", "all")
+    admin.does("invite", *temporary)
+    admin.does("invite", "--owner", "ada", "--lasts", "never")
+    admin.does("invite", "--owner", "ada", "--lasts", "1d")
+    apply(admin, "allow: []")
+    admin.does("invite", "--owner", "bob", "--lasts", "1d")
+
+
+def test_the_file_of_each_of_her_devices_follows_her_reach(admin):
+    admin.does("invite", "--owner", "priya", "--reach", "192.168.7.0/24:22")
+    assert any("cannot route 192.168.7.0/24" in each for each in add_phone(admin, "--owner", "priya")["warnings"])
+    error = refusal(admin, "device", "add", "tablet", "--owner", "priya", "--reach", "internet")
+    assert error["code"] == "device-needs-exit", "the reach implies --exit, and this peer offers none"

@@ -21,8 +21,8 @@ INVITE_GUEST = "invite", "--owner", "priya", "--reach", "laptop:ssh"
 
 
 @pytest.fixture
-def world(monkeypatch):
-    """An admin, the unsupported member `old`, and `laptop`. Simulated time passes while a command waits."""
+def world():
+    """An admin, the unsupported member `old`, and `laptop`."""
     world = Company(3)
     admin, old, laptop = world.hosts
     old.configured_name = "old"
@@ -32,13 +32,6 @@ def world(monkeypatch):
     world.hire(old)
     world.hire(laptop)
     admin.does("rules", "remove", "--yes")
-
-    def poll_for(seconds):
-        for _ in range(int(seconds)):
-            yield
-            world.run(1)
-
-    monkeypatch.setattr("smeg.client.rules_wait.poll_for", poll_for)
     return world
 
 
@@ -126,15 +119,14 @@ def test_non_guests_is_refused_while_it_runs(world):
     with pytest.raises(LocalError) as caught:
         admin.do("rules-apply", text=STAFF_ONLY)
     assert caught.value.problem.code == "old-version"
-    assert "old: its version from before 1.9.0 may refuse everybody" in admin.refuses(*INVITE_GUEST)["message"]
+    assert "old: its version from before 1.9.0" in admin.refuses(*INVITE_GUEST)["message"]
     assert admin.rules()["text"] is None
 
 
-def test_an_offline_one_holds_back_neither_non_guests_nor_a_guest(world):
+def test_an_offline_one_holds_back_no_guest(world):
     admin = world.hosts[0]
     switch_off(world)
     assert admin.does(*INVITE_GUEST)["token"]
-    assert "non-guests" in admin.rules()["text"]
 
 
 def test_a_possible_lockout_is_named_before_it_returns_and_afterwards(world):

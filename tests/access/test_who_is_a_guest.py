@@ -13,6 +13,13 @@ pytestmark = pytest.mark.slow
 GUEST = "--owner", "priya", "--tag", "guest"
 
 
+def newest_token(admin, *options):
+    before = admin.shows("list-tokens")["tokens"]
+    admin.does("invite", *options)
+    (token,) = (each for each in admin.shows("list-tokens")["tokens"] if each not in before)
+    return token
+
+
 def tags(host, name):
     listed = host.shows("members")
     (row,) = (row for row in (*listed["members"], *listed["statics"]) if row["name"] == name)
@@ -38,7 +45,7 @@ def test_the_certificates_alone_keep_a_guest_one_until_the_tag_is_revoked():
     world = Company(3)
     admin, laptop, latecomer = world.hosts
     with patch.object(SettingSigner, "sign_for_token", return_value=()):  # The invitation's settings never arrive.
-        world.hire(laptop, "--tag", "guest", "--lasts", "1d")
+        laptop.join(admin.do("invite", tags=["guest"], lasts=86400)["token"])
     assert [tags(host, laptop.name) for host in (admin, laptop)] == [["guest"]] * 2
 
     admin.does("grant", laptop.name, "--exit", "--lasts", "never")
@@ -84,26 +91,68 @@ def test_the_device_of_a_guest_counts_as_a_guest_without_the_tag():
     assert warnings(admin, owner="priya") == ["guest-inherited"]
 
 
-@pytest.mark.parametrize(("sources", "inherits"), [(["tag:guest"], False), (["tag:guest", "non-guests"], True)])
-def test_rules_with_their_own_use_for_the_tag_give_no_further_machine_its_access(sources, inherits):
+def test_her_next_machine_is_a_guest_whatever_the_rules_say():
     admin = Company(1).hosts[0]
     add_phone(admin, *GUEST)
     admin.world.run(2)
-    admin.do("rules-apply", text=json.dumps({"allow": [{"from": each} for each in sources]}))
+    admin.do("rules-apply", text=json.dumps({"allow": [{"from": "tag:guest"}]}))
     add_phone(admin, "--owner", "priya", name="tablet")
     admin.world.run(2)
-    assert is_guest(admin, "tablet") == inherits
+    assert is_guest(admin, "tablet")
 
 
-def test_only_without_rules_do_guests_and_expiries_get_a_warning():
+def test_her_next_machine_is_a_client_with_her_latest_expiry_unless_the_command_says_otherwise():
+    world = Company(2)
+    admin, peer = world.hosts
+    world.hire(peer)
+    admin.does("invite", *GUEST, "--lasts", "1d")
+    latest = newest_token(admin, "--owner", "priya", "--lasts", "2d")["ends"]
+    token = newest_token(admin, "--owner", "priya")
+    assert (token["role"], token["ends"]) == ("client", latest)
+    assert "the new one is a guest, and expires on" in add_phone(admin, "--owner", "priya")
+    add_phone(admin, "--owner", "priya", "--peer", peer.name, name="tablet")
+    world.run(2)
+    assert [row["ends"] for row in peer.shows("device", "list")["devices"]] == [latest] * 2
+
+    token = newest_token(admin, "--owner", "priya", "--lasts", "never", "--role", "peer")
+    assert (token["role"], token["ends"], "guest" in token["tags"]) == ("peer", None, True)
+    assert newest_token(admin, "--owner", "priya")["ends"] is None
+
+
+def test_after_her_expiry_the_next_machine_needs_its_own_until_she_is_evicted():
+    world = Company(2)
+    admin, laptop = world.hosts
+    world.hire(laptop, *GUEST, "--lasts", "1m")
+    add_phone(admin, "--owner", "priya")
+    admin.does("device", "remove", "phone")
+    world.run(70)
+    for command in (("invite",), ("device", "add", "tablet")):
+        assert admin.refuses(*command, "--owner", "priya")["code"] == "lasts-needed"
+    assert "is a guest" in add_phone(admin, "--owner", "priya", "--lasts", "never", name="tablet")
+    admin.does("evict-owner", "priya", "--yes")
+    assert warnings(admin, owner="priya") == []
+
+
+def test_a_guest_is_refused_while_a_member_runs_1_9():
+    world = Company(2)
+    admin, old = world.hosts
+    old.kill()
+    old.start(protocol=12)
+    world.hire(old)
+    for command in (("invite",), ("device", "add", "phone"), ("device", "add", "phone", "--peer", old.name)):
+        assert admin.refuses(*command, "--tag", "guest")["code"] == "old-version"
+    assert (admin.shows("list-tokens")["tokens"], admin.shows("device", "list")["devices"]) == ([], [])
+
+
+def test_only_without_rules_does_a_temporary_non_guest_get_a_warning():
     admin = Company(1).hosts[0]
     assert warnings(admin, lasts=60) == []
     assert "--reach" not in add_phone(admin, "--lasts", "1d", name="limited")
     admin.do("rules-remove")
     admin.world.run(2)
-    assert [warnings(admin, lasts=60), warnings(admin, tags=["guest"])] == [["no-rules"]] * 2
+    assert [warnings(admin, lasts=60), warnings(admin, tags=["guest"])] == [["no-rules"], []]
     assert "--reach" in add_phone(admin, "--lasts", "1d", name="temporary")
-    assert "--reach" in add_phone(admin, *GUEST, name="visitor")
+    assert "--reach" not in add_phone(admin, *GUEST, name="visitor")
     assert warnings(admin) == []
     assert "--reach" not in add_phone(admin)
 
@@ -123,7 +172,7 @@ def test_a_guests_device_is_removed_if_its_peer_does_not_get_the_tag(monkeypatch
     world = Company(2)
     admin, peer = world.hosts
     world.hire(peer)
-    monkeypatch.setattr("actors.mesh.devices.remote_commands.change_tags", lambda *_: ((), []))
+    monkeypatch.setattr("actors.mesh.devices.device_identity.change_tags", lambda *_: ((), []))
     monkeypatch.setattr("smeg.client.devices.GUEST_TAG_SECONDS", 0)
     error = admin.refuses("device", "add", "phone", "--public-key", admin.new_key(), "--peer", peer.name, *GUEST)
     assert "withheld" in error["message"]

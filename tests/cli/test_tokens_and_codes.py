@@ -19,10 +19,10 @@ from tests.documents.vectors import vectors
 from tests.helpers.canned_daemon import CannedDaemon
 
 
-def test_an_invitation_is_by_default_for_one_peer_and_one_day(daemon: CannedDaemon) -> None:
+def test_an_invitation_is_by_default_for_one_machine_and_one_day(daemon: CannedDaemon) -> None:
     daemon.answers["invite"] = {"token": TOKEN}
     assert run(daemon, "invite", "paris").exit_code == 0
-    arguments = {"mesh": "paris", "uses": 1, "expires": 86400, "role": "peer", "prefixes": [], "exit": False}
+    arguments = {"mesh": "paris", "uses": 1, "expires": 86400, "prefixes": [], "exit": False}
     assert daemon.last() == {**arguments, "tags": []}
 
 

@@ -3,24 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import NamedTuple
 
 from actors.mesh.context import MeshContext
 from actors.mesh.member_versions import require_upgraded_members
 from smeg.acl.reach import read_reach
 from smeg.acl.reach_binding import BoundReach, bind_reach
-from smeg.errors import LocalError, Problem
+from smeg.errors import LocalError
 from smeg.model.settings import reaches
 from smeg.model.settings.reaches import MAX_ITEMS, ReachItem
 from smeg.util.replacing import replace
-
-
-class SignedReach(NamedTuple):
-    documents: tuple[bytes, ...]
-    """Empty if nothing has changed."""
-    warnings: list[Problem]
-    items: frozenset[ReachItem]
-    """Her whole reach after the change."""
 
 
 def check_reach(context: MeshContext, owner_id: str, texts: Sequence[str], meshes: Mapping[str, str]) -> BoundReach:
@@ -30,12 +21,6 @@ def check_reach(context: MeshContext, owner_id: str, texts: Sequence[str], meshe
     argument that the Node actor adds to each request with `reach`."""
     kept = current_reach(context, owner_id) if _has_access(context, owner_id) else frozenset()
     return widened(context, owner_id, kept, texts, meshes)
-
-
-def sign_reach(context: MeshContext, owner_id: str, texts: Sequence[str], meshes: Mapping[str, str]) -> SignedReach:
-    """Sign the result of `check_reach`. Raises `LocalError`."""
-    items, warnings = check_reach(context, owner_id, texts, meshes)
-    return SignedReach(sign_items(context, owner_id, items), warnings, items)
 
 
 def end_stale_reach(context: MeshContext, owner_id: str) -> tuple[bytes, ...]:

@@ -13,13 +13,13 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 
+from actors.mesh.admin.newcomers import end_replaced_reach, plan_member
 from actors.mesh.admin.restricting import end_warnings
 from actors.mesh.admin.retiring_tokens import exempt_new_token
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import Behaviour, MeshContext
 from actors.mesh.directory import MemberDirectory
-from actors.mesh.lookup import tags_for_new_machine
 from smeg import messages as m
 from smeg.commands import invitations as commands
 from smeg.commands.invitations import CancelledToken, NewToken, TokenRow, Tokens
@@ -30,7 +30,7 @@ from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import MAX_LIST_ENTRIES, Member
 from smeg.documents.removes import Revocation
-from smeg.documents.restrictions import Restriction, write_restriction
+from smeg.documents.restrictions import write_restriction
 from smeg.documents.token_summary import TokenSummary
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.errors import LocalError
@@ -54,37 +54,35 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
     own = Contact(gossip_key, context.publisher.record.gossip)
     # This node may be behind NAT, so offline peers are better than none.
     peers = context.directory.live_contacts(MAX_CONTACTS - 1) or context.directory.contacts(MAX_CONTACTS - 1)
-    now = context.setting_signer.mesh_time()
-    lasts = arguments.get("lasts")
-    ends = now + lasts if lasts else None
 
     context.authority.require_admin()
-    new = tags_for_new_machine(context, arguments)
-    is_for_guests = tags.GUEST in new.tags
-    token, documents = context.authority.invite(arguments, (own, *peers), ends, is_for_guests)
+    new = plan_member(context, arguments)
+    ends = new.restriction.ends
+    token, documents = context.authority.invite({**arguments, "role": new.role}, (own, *peers), ends, new.is_guest)
     _admin_certificate, raw_invitation = documents
     invitation = context.verifier.read(raw_invitation)
     assert isinstance(invitation, InviteCertificate)
 
     summary = TokenSummary.of(invitation)
     documents += exempt_new_token(context, summary)
+    documents += end_replaced_reach(context, arguments)
     if new.tags:
         setting = tags.invitation_setting_name(invitation.document.hash)
         documents += context.setting_signer.sign_for_token(setting, tags.invitation_value(new.tags), summary)
 
-    response = NewToken(token=token.reveal().decode(), id=token_id(invitation.document.hash), warnings=[], changed=True)
+    response = NewToken(
+        token=token.reveal().decode(),
+        id=token_id(invitation.document.hash),
+        guest=new.is_guest,
+        role=new.role,
+        warnings=list(map(problem_row, new.warnings)),
+        changed=True,
+    )
     if ends is not None:
         setting = Holder(invitation.document.hash).setting
-        value = write_restriction(Restriction(ends=ends, since=now))
-        documents += context.setting_signer.sign_for_token(setting, value, summary)
+        documents += context.setting_signer.sign_for_token(setting, write_restriction(new.restriction), summary)
         response["ends"] = ends
-        response["warnings"] = list(map(problem_row, end_warnings(context.directory.members.values())))
-
-    if new.is_guest_inherited:
-        response["warnings"].append(problem_row(commands.GUEST_INHERITED))
-    is_restricted = is_for_guests or ends is not None
-    if is_restricted and context.facts.settings.allows_everything:
-        response["warnings"].append(problem_row(commands.UNRESTRICTED))
+        response["warnings"] += map(problem_row, end_warnings(context.directory.members.values()))
     return Change(documents=documents, response=response)
 
 

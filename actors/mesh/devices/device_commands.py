@@ -16,17 +16,11 @@ from actors.mesh.command_handlers import method_handles
 from actors.mesh.context import MeshContext
 from actors.mesh.devices.better_peer import better_peer
 from actors.mesh.devices.device_files import check_takes_no_name, prepare_config, with_config_file
-from actors.mesh.devices.device_identity import (
-    access_of_new,
-    admin_action,
-    change_tags,
-    with_address,
-    with_verified_key,
-)
+from actors.mesh.devices.device_identity import admin_action, sign_new_device, with_address, with_verified_key
 from actors.mesh.devices.device_renewal import carry_over, inherit_details
 from actors.mesh.devices.served_devices import ServedDevices
 from actors.mesh.devices.spare_peers import describe_spare_peer, with_spare_peer
-from actors.mesh.lookup import resolved_tags, tags_for_new_machine
+from actors.mesh.lookup import resolved_tags
 from smeg.commands import devices as commands
 from smeg.commands.devices import AddDeviceRequest, AddedDevice, AddStaticRequest, DeletedDevice, SwitchedDevice
 from smeg.documents.addresses import overlay_address, overlay_prefix
@@ -137,11 +131,10 @@ class DeviceCommands:
         if arguments.get("remote"):  # That admin signs the tags itself.
             return self._save_new(others, added)
 
-        new = tags_for_new_machine(self._context, arguments)
-        documents, _ = change_tags(self._context, self._context.directory.own, added, new.tags)
+        documents, access = sign_new_device(self._context, self._context.directory.own, added, arguments)
         change = self._save_new(others, added, documents)
         assert change.response is not None
-        return replace(change, response={**change.response, **access_of_new(self._context, new)})
+        return replace(change, response={**change.response, **access})
 
     @method_handles(commands.PREPARE_DEVICE)
     def prepare(self, arguments: commands.PrepareDeviceRequest) -> Change[commands.PreparedDevice]:

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from actors.mesh.admin.newcomers import Newcomer, end_replaced_reach, plan_newcomer
+from actors.mesh.admin.restricting import end_warnings, sign_restriction
 from actors.mesh.context import MeshContext
-from actors.mesh.lookup import NewTags
 from smeg.commands.devices import AddDeviceRequest, DeviceAccess, EnableDeviceRequest
+from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, from_base64_or_empty
 from smeg.errors import LocalError
 from smeg.model.devices.details import AdminAction, DeviceDetails
-from smeg.model.devices.device_list import Device, listed_by_anybody
+from smeg.model.devices.device_list import Device, listed_by_anybody, spare_peer_of
 from smeg.model.devices.numbers import choose_address
 from smeg.model.devices.proofs import is_proven
-from smeg.model.settings import tags
+from smeg.model.settings import restrictions, tags
 from smeg.util.replacing import replace
 
 
@@ -55,15 +57,28 @@ def admin_action(context: MeshContext, request: AddDeviceRequest | EnableDeviceR
     return AdminAction(admin, context.setting_signer.mesh_time()) if admin else None
 
 
-def access_of_new(context: MeshContext, new: NewTags) -> DeviceAccess:
-    access = DeviceAccess()
-    if tags.GUEST in new.tags:
-        access["guest"] = True
-    if new.is_guest_inherited:
-        access["guest_inherited"] = True
-    if context.facts.settings.allows_everything:
-        access["unrestricted"] = True
-    return access
+def plan_device(context: MeshContext, request: AddDeviceRequest) -> Newcomer:
+    """Raises `LocalError`."""
+    return plan_newcomer(context, request, "client", request.get("expires"))
+
+
+def sign_new_device(
+    context: MeshContext, peer: NodeKey, device: Device, request: AddDeviceRequest
+) -> tuple[tuple[bytes, ...], DeviceAccess]:
+    """Sign the tags and the expiry of a device that `peer` adds. Raises `LocalError`."""
+    new = plan_device(context, request)
+    documents, _ = change_tags(context, peer, device, new.tags)
+    documents += end_replaced_reach(context, request)
+    access = DeviceAccess(guest=new.is_guest, access_warnings=list(map(problem_row, new.warnings)))
+
+    if new.restriction.ends is not None:
+        before = context.facts.settings.restriction_of_device(device)
+        documents += sign_restriction(context, restrictions.device_setting_name(device), before, new.restriction)
+        access["ends"] = new.restriction.ends
+        members = context.directory.members
+        serving = (members[key] for key in (peer, spare_peer_of(device, members)) if key is not None and key in members)
+        access["access_warnings"] += map(problem_row, end_warnings(serving))
+    return tuple(dict.fromkeys(documents)), access
 
 
 def change_tags(

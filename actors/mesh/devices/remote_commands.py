@@ -8,17 +8,17 @@ timed out, because a renewed device would lose them otherwise.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, cast
 
 from msgspec import Struct
 
 from actors.mesh.changes import Change
 from actors.mesh.context import Behaviour, MeshContext
-from actors.mesh.devices.device_identity import access_of_new, change_tags
+from actors.mesh.devices.device_identity import plan_device, sign_new_device
 from actors.mesh.devices.device_renewal import carry_over, check_renewable
 from actors.mesh.devices.peer_choice import find_peer
 from actors.mesh.devices.remote_protocol import ID_BYTES, DeviceRequest, RequestVerifier, read_response, remote_command
-from actors.mesh.lookup import resolved_tags, tags_for_new_machine
+from actors.mesh.lookup import resolved_tags
 from smeg import messages as m
 from smeg.commands import devices as commands
 from smeg.commands import protocol as control_protocol
@@ -79,6 +79,8 @@ class RemoteCommands(Behaviour):
         peer = self._usable_peer(request.arguments["node"])
         arguments = validate_arguments(command, request.arguments["arguments"])
         resolved_tags(context, arguments)  # Refuse invalid tags before the peer changes anything.
+        if command is commands.ADD_DEVICE:
+            plan_device(context, cast("commands.AddDeviceRequest", arguments))
         renewed = self._renewed(peer.key, arguments) if command is commands.RENEW_DEVICE else None
         body = control_protocol.encode_request(control_protocol.Command(command.name, arguments))
         if len(body) > MAX_BODY:
@@ -186,9 +188,7 @@ class RemoteCommands(Behaviour):
         new = self._listed(peer, call.arguments["wireguard"])
         assert new is not None, "it has arrived"
         if call.renewed is None:
-            chosen = tags_for_new_machine(context, call.arguments)
-            documents, _ = change_tags(context, peer, new, chosen.tags)
-            return documents, access_of_new(context, chosen)
+            return sign_new_device(context, peer, new, cast("commands.AddDeviceRequest", call.arguments))
 
         new_tags = resolved_tags(context, call.arguments)
         old_tags = tags_of_device(peer, call.renewed, context.facts.settings.merged_states)

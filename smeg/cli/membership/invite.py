@@ -8,25 +8,24 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping
-from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any
 
 import click
 from click.core import ParameterSource
 
-from smeg.cli.expiry_parameters import lasts_option, warn_of_default_role
+from smeg.cli.expiry_parameters import lasts_option, set_lasts
 from smeg.cli.guest_warning import warn_of_tunnels_lost_to_guest
 from smeg.cli.network_parameters import owner_option, prefix, tag
 from smeg.cli.output import Cell, local_time, show_rows
 from smeg.cli.parameters import TOKEN_ID, Duration, mesh_argument, one_of, output_option
 from smeg.cli.program import report, report_with_hint, show_done, with_settings
 from smeg.cli.qr import print_qr_code
-from smeg.cli.reach import accept_bridges_option, reach_in_force, reach_option
+from smeg.cli.reach import ignored_yes_option, reach_option
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
-from smeg.client.guests import as_guest
-from smeg.client.inviting import CODE_SECONDS, create_token, fetch_tokens
+from smeg.client.guests import check_newcomer
+from smeg.client.inviting import CODE_SECONDS, create_token, default_role_warnings, fetch_tokens, handing_over
 from smeg.client.join_codes import new_join_code
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.invitations import CANCEL_TOKEN, TOKEN_HOURS, AdmissionArguments, InviteRequest, NewToken, Tokens
@@ -46,8 +45,8 @@ from smeg.util.notation import duration_text
               help="How many nodes can join with the token.")  # fmt: skip
 @click.option("--expires", type=Duration(ADMIN_CERTIFICATE_LIFETIME), default=f"{TOKEN_HOURS}h", show_default=True,
               help="How long the token is valid, such as 10m or 7d.")  # fmt: skip
-@click.option("--role", type=one_of(["peer", "client"]), default="peer", show_default=True,
-              help="Peers accept connections and relay for others. With client, the new node never does.")  # fmt: skip
+@click.option("--role", type=one_of(["peer", "client"]),
+              help="Peers (the default) accept connections and relay for others. A client never does.")  # fmt: skip
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A subnet that the new node may share or advertise; can be repeated.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="Allow the new node to be an exit node.")
@@ -59,7 +58,7 @@ from smeg.util.notation import duration_text
 @lasts_option
 @owner_option
 @reach_option
-@accept_bridges_option
+@ignored_yes_option
 @output_option("Write the token to a new file that only you can read.")
 @with_settings
 def invite(
@@ -69,7 +68,7 @@ def invite(
     qr: bool,
     uses: int,
     expires: int,
-    role: RoleName,
+    role: RoleName | None,
     prefixes: tuple[str, ...],
     exit_: bool,
     tags: tuple[str, ...],
@@ -79,7 +78,6 @@ def invite(
     lasts: int | None = None,
     owner: str | None = None,
     reach: tuple[str, ...] = (),
-    yes: bool = False,
 ) -> None:
     """Create a token or short code for another machine to join.
 
@@ -95,35 +93,28 @@ def invite(
     if qr and not as_code:
         raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
 
-    admission = AdmissionArguments(
-        mesh=mesh, role=role, prefixes=list(prefixes), exit=exit_, tags=list(tags), owner=owner
-    )
+    admission = AdmissionArguments(mesh=mesh, prefixes=list(prefixes), exit=exit_, tags=list(tags), owner=owner)
+    if role:
+        admission["role"] = role
     if ephemeral:
         admission["ephemeral"] = True
-    if lasts:
-        admission["lasts"] = lasts
-        expires = min(expires, lasts)
+    set_lasts(admission, lasts)
     if via:
         admission["via"] = list(via)
     if reach:
-        if not _is_given("role"):
-            del admission["role"]
-        admission = as_guest(admission)
-    else:  # --reach is refused while a member cannot enforce rules.
+        admission["reach"] = list(reach)
+    else:  # --reach is refused if a member would lose its tunnels.
         warn_of_tunnels_lost_to_guest(settings, mesh, tags)
+    for warning in check_newcomer(settings.ask, admission)["warnings"]:
+        report_with_hint("warning", warning)
 
-    request: InviteRequest = {**admission, "uses": uses, "expires": expires}
-    limits = reach_in_force(settings, admission, reach, yes)
+    request: InviteRequest = {**admission, "uses": uses, "expires": min(expires, admission.get("lasts", expires))}
     if output is not None:
-        _write_token(settings, request, output, limits)
+        _write_token(settings, request, output)
     elif as_code:
-        with limits:
-            _print_code(settings, admission, qr)
+        _print_code(settings, admission, qr)
     else:
-        with limits:
-            _print_token(settings, request)
-    if lasts and not reach:
-        warn_of_default_role()
+        _print_token(settings, request)
 
 
 def _is_given(option: str) -> bool:
@@ -132,23 +123,23 @@ def _is_given(option: str) -> bool:
 
 def _print_token(settings: CliSettings, request: InviteRequest) -> None:
     created = create_token(settings.ask, request)
-    settings.show({"token": created["token"], "changed": True}, lambda _: click.echo(created["token"]))
-    _explain_end(settings, created)
+    with handing_over(settings.ask, request, created):
+        settings.show({"token": created["token"], "changed": True}, lambda _: click.echo(created["token"]))
+    _explain_access(settings, request, created)
     if settings.machine_format is None:
         _explain_token(request["mesh"], created["id"], request["uses"], request["expires"])
         report("next", "save the token in a file on the new machine, and run `smeg-cli up FILE` there")
         report("hint", "`smeg-cli invite --code` prints a short code that you can type instead")
 
 
-def _write_token(
-    settings: CliSettings, request: InviteRequest, path: Path, limits: AbstractContextManager[None]
-) -> None:
-    # The file comes first, so that an unwritable path fails before the rules change.
-    with new_file(path, PRIVATE) as write, limits:
+def _write_token(settings: CliSettings, request: InviteRequest, path: Path) -> None:
+    # The file comes first, so that an unwritable path fails before the daemon changes anything.
+    with new_file(path, PRIVATE) as write:
         created = create_token(settings.ask, request)
-        write(f"{created['token']}\n")
+        with handing_over(settings.ask, request, created):
+            write(f"{created['token']}\n")
     show_done(settings, {"file": str(path), "changed": True}, f"the token is in {path}; delete the file after use")
-    _explain_end(settings, created)
+    _explain_access(settings, request, created)
     if settings.machine_format is None:
         _explain_token(request["mesh"], created["id"], request["uses"], request["expires"])
         report("next", f"copy the file to the new machine, and run `smeg-cli up {shlex.quote(path.name)}` there")
@@ -161,17 +152,20 @@ def _explain_token(mesh: str, token_id: str, uses: int, expires: int) -> None:
     report("note", f"its ID is {token_id}; to cancel it, run `{command}`")
 
 
-def _explain_end(settings: CliSettings, created: NewToken) -> None:
+def _explain_access(settings: CliSettings, admission: AdmissionArguments, created: NewToken) -> None:
     if "ends" in created and settings.machine_format is None:
         report("note", f"the access ends on {local_time(created['ends'])}; `smeg-cli grant --lasts` extends it")
-    for warning in created["warnings"]:
+    if "reach" in admission and settings.machine_format is None:
+        report("note", f"the guest {admission['owner']} may reach {' and '.join(admission['reach'])}")
+    for warning in (*created["warnings"], *default_role_warnings(admission, created)):
         report_with_hint("warning", warning)
 
 
 def _print_code(settings: CliSettings, admission: AdmissionArguments, qr: bool) -> None:
     code, created, note = new_join_code(settings.ask, admission, settings.socket)
-    settings.show({"code": str(code), "seconds": CODE_SECONDS, "changed": True}, lambda _: click.echo(str(code)))
-    _explain_end(settings, created)
+    with handing_over(settings.ask, admission, created):
+        settings.show({"code": str(code), "seconds": CODE_SECONDS, "changed": True}, lambda _: click.echo(str(code)))
+    _explain_access(settings, admission, created)
     if settings.machine_format is None:
         if qr:
             print_qr_code(str(code))

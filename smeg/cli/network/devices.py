@@ -24,11 +24,10 @@ from smeg.cli.output import Cell, ago, cell_text, local_time, show_rows, size_te
 from smeg.cli.parameters import DEVICE, NODE, mesh_argument, output_option
 from smeg.cli.program import report, shared_options, show_done, show_warning, with_settings
 from smeg.cli.qr import print_qr_code
-from smeg.cli.reach import accept_bridges_option, reach_in_force, reach_option
+from smeg.cli.reach import ignored_yes_option, reach_option
 from smeg.cli.settings import CliSettings
 from smeg.client.device_file_names import MAX_TUNNEL_NAME, SPARE_SUFFIX, is_valid_file_name
 from smeg.client.devices import NewFiles, locate_device, new_device, remove_device
-from smeg.client.guests import subnets_in, with_guest_tag
 from smeg.commands.devices import (
     DISABLE_DEVICE,
     ENABLE_DEVICE,
@@ -109,18 +108,17 @@ def devices_group() -> None:
 @mesh_argument
 @click.argument("name")
 @click.option("--peer", type=NODE, metavar="PEER", help="On an admin: the peer that the device connects to.")
-@click.option("--lasts", type=LASTS, callback=lambda context, option, value: None if value == NEVER else value,
+@click.option("--lasts", type=LASTS,
               help="On an admin: end its access after this time, such as 30d. `grant --lasts` extends it.")  # fmt: skip
 @_file_options
 @reach_option
-@accept_bridges_option
+@ignored_yes_option
 @with_settings
 def add(
     settings: CliSettings,
     peer: str | None,
     lasts: int | None,
     reach: tuple[str, ...],
-    yes: bool,
     **values: Unpack[_FileValues],
 ) -> None:
     """Add a phone or computer that connects to a peer with the WireGuard app.
@@ -130,7 +128,7 @@ def add(
 
     The device can reach members by name, shared subnets and bridged meshes. `smeg-cli device remove NAME` removes it.
     """
-    _issue_files(settings, values, is_renewal=False, peer=peer, lasts=lasts, reach=reach, yes=yes)
+    _issue_files(settings, values, is_renewal=False, peer=peer, lasts=lasts, reach=list(reach) or None)
 
 
 @devices_group.command()
@@ -164,14 +162,14 @@ def _issue_files(
     is_renewal: bool,
     peer: str | None = None,
     lasts: int | None = None,
-    reach: tuple[str, ...] = (),
-    yes: bool = False,
+    reach: list[str] | None = None,
 ) -> None:
     """Add or renew a device, and write or print its files. If that output fails, a new device is removed again."""
     output, qr, public_key = values["output"], values["qr"], values["public_key"]
     options = _device_options(values, peer)
-    if reach:
-        options["tags"] = with_guest_tag(options.get("tags", ()))
+    if lasts == NEVER:
+        options["never_expires"] = True
+        lasts = None
     has_spare = bool(options.get("spare"))
     is_text_output = settings.machine_format is None
     prints_files = output is None and is_text_output
@@ -187,9 +185,7 @@ def _issue_files(
     with ExitStack() as stack:
         # Create the files first, so that an unwritable path fails before the daemon changes anything.
         writers = [stack.enter_context(new_file(path, PRIVATE)) for path in paths]
-        stack.enter_context(reach_in_force(settings, options, reach, yes))
-        device = new_device(settings.ask, options, public_key, is_renewal, warn, lasts, guest_subnets=subnets_in(reach))
-        files = stack.enter_context(device)
+        files = stack.enter_context(new_device(settings.ask, options, public_key, is_renewal, warn, lasts, reach=reach))
         for write, text in zip(writers, _texts_by_heading(files).values(), strict=False):
             write(text)
         settings.show(_json_result(files, paths), lambda _: _print_files(files, paths, as_qr))

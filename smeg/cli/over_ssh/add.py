@@ -15,7 +15,7 @@ from typing import TypedDict, Unpack
 
 import click
 
-from smeg.cli.expiry_parameters import lasts_option, warn_of_default_role
+from smeg.cli.expiry_parameters import lasts_option, set_lasts
 from smeg.cli.network.dns_wait import await_names, dns_names
 from smeg.cli.network_parameters import member_ipv4, owner_option, prefix, tag
 from smeg.cli.over_ssh import common
@@ -137,9 +137,7 @@ def _admission(mesh: MeshName, options: _MemberOptions) -> AdmissionArguments:
     )
     if role := options["role"]:
         admission["role"] = role
-    if lasts := options["lasts"]:
-        admission["lasts"] = lasts
-        warn_of_default_role()
+    set_lasts(admission, options["lasts"])
     if owner := options["owner"]:
         admission["owner"] = owner
     return admission

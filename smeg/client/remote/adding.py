@@ -21,7 +21,7 @@ from msgspec import Meta, Struct, convert
 
 from smeg.client.configuring import load_config
 from smeg.client.granting import name_for_command, not_an_admin
-from smeg.client.inviting import create_token
+from smeg.client.inviting import create_token, default_role_warnings
 from smeg.client.polling import poll_for
 from smeg.client.remote.daemon_reports import DaemonReport, describe_findings, unreachable_error
 from smeg.client.remote.members import address_of, find_member, why_unreachable
@@ -199,6 +199,8 @@ class AddJob:
         token = create_token(self._local.ask, {**admission, "uses": 1, "expires": TOKEN_SECONDS, "via": via})
         for warning in token["warnings"]:
             self._progress(warning["message"])
+        for warning in default_role_warnings(admission, token):
+            self._progress(f"{warning['message']}; {warning['hint']}")
 
         is_token_used = False
         try:

@@ -1,0 +1,220 @@
+"""Decides the tags, the role and the expiry of a *newcomer*: the machine that an invitation or `device add` admits.
+
+If all machines and open invitations of its owner are guests, the newcomer *inherits*: it is a guest and a client, with
+her latest expiry. A role or an expiry in the request wins.
+
+Nothing here widens a reach. `smeg/client/guests.py` does that as a command's last step, so that a failure leaves none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from actors.mesh.admin.guest_reach import check_reach, current_reach, end_stale_reach
+from actors.mesh.changes import Change
+from actors.mesh.command_handlers import handles
+from actors.mesh.context import MeshContext
+from actors.mesh.lookup import resolved_tags
+from actors.mesh.member_versions import require_upgraded_members
+from smeg.acl.parser import INTERNET
+from smeg.acl.reach import read_reach
+from smeg.commands.invitations import (
+    CHECK_NEWCOMER,
+    GUEST_INHERITED,
+    AdmissionArguments,
+    CheckedNewcomer,
+    CheckNewcomerRequest,
+    NewcomerOptions,
+)
+from smeg.commands.members import RoleName
+from smeg.commands.values import problem_row
+from smeg.crdt.inventory import DeviceEntry, Entry, Inventory
+from smeg.documents.restrictions import NO_RESTRICTION, Restriction
+from smeg.errors import LocalError, Problem
+from smeg.model.devices.device_list import NEVER
+from smeg.model.settings.owners import owner_tag
+from smeg.model.settings.tags import GUEST, parse_tags
+from smeg.problems.clock_check import check_clock, utc_text
+from smeg.util.notation import first_few
+from smeg.util.prefixes import parse_networks
+
+_UNRESTRICTED = Problem(
+    "no-rules",
+    "the mesh has no access rules (ACL), so the new machine may reach every member and shared subnet",
+    "to limit a guest, give --owner NAME and --reach MACHINE:PORT, as in --reach nas:ssh",
+)
+
+
+class _Access(NamedTuple):
+    """One of a person's machines or open invitations."""
+
+    is_guest: bool
+    ends: int
+    """In seconds since 1970, or `NEVER`."""
+
+
+class Newcomer(NamedTuple):
+    tags: frozenset[str]
+    role: RoleName
+    restriction: Restriction
+    warnings: list[Problem]
+
+    @property
+    def is_guest(self) -> bool:
+        return GUEST in self.tags
+
+
+def plan_member(context: MeshContext, request: AdmissionArguments) -> Newcomer:
+    """Raises `LocalError`."""
+    if "reach" in request and (request.get("role") == "peer" or request.get("exit") or request.get("prefixes")):
+        message = "a guest with --reach is only a client, so it excludes --role peer, --exit and --prefix"
+        raise LocalError("bad-argument", message, "leave these out")
+    return plan_newcomer(context, request, request.get("role"))
+
+
+def plan_newcomer(
+    context: MeshContext, request: NewcomerOptions, role: RoleName | None, lifetime: int | None = None
+) -> Newcomer:
+    """`role` is None unless it is settled. `lifetime` is the `expires` of a device. Raises `LocalError`."""
+    owned = _access_of_owner(context, request)
+    inherits = _are_all_guests(owned)
+    tags = _tags(context, request, inherits)
+    inherited = []
+
+    if inherits and not _asks_for_guest(context, request):
+        inherited.append("is a guest")
+    if role is None:
+        role = "client" if inherits or "reach" in request else "peer"
+        if inherits:
+            inherited.append("is a client")
+
+    restriction = _requested_restriction(context, request)
+    has_own_expiry = request.get("lasts") or request.get("never_expires") or lifetime
+    if inherits and not has_own_expiry:
+        restriction = _inherited_restriction(context, request, owned)
+        inherited.append(f"expires on {utc_text(restriction.ends)}" if restriction.ends else "never expires")
+
+    warnings = []
+    if inherited:
+        message = f"like the other machines of {request['owner']}, the new one {', and '.join(inherited)}"
+        warnings.append(Problem(GUEST_INHERITED, message, "`smeg-cli grant` and `revoke` change that"))
+    is_temporary = restriction.ends is not None or (lifetime and request.get("owner"))
+    if is_temporary and GUEST not in tags and context.facts.settings.allows_everything:
+        warnings.append(_UNRESTRICTED)
+    return Newcomer(tags, role, restriction, warnings)
+
+
+def end_replaced_reach(context: MeshContext, request: NewcomerOptions) -> tuple[bytes, ...]:
+    """Sign the end of a stale reach, before the newcomer revives it. Only a known person without `reach` keeps hers."""
+    owner = request.get("owner")
+    if not owner or ("reach" not in request and _access_of_owner(context, request)):
+        return ()
+    return end_stale_reach(context, owner_tag(owner))
+
+
+@handles(CHECK_NEWCOMER)
+def check_newcomer(context: MeshContext, request: CheckNewcomerRequest) -> Change[CheckedNewcomer]:
+    context.authority.require_admin()
+    owned = _access_of_owner(context, request)
+    tags = _tags(context, request, _are_all_guests(owned))
+    response = CheckedNewcomer(subnets=[], uses_exit=False, warnings=[])
+    owner = request.get("owner")
+    if not owner:
+        return Change(response=response)
+
+    is_new_and_temporary = not owned and request.get("lasts")
+    if is_new_and_temporary and "reach" not in request and context.facts.settings.allows_everything:
+        message = f"the mesh has no access rules (ACL), so say what {owner} may reach until the expiry"
+        raise LocalError("reach-needed", message, "add --reach MACHINE:PORT, as in --reach nas:ssh, or --reach all")
+    if GUEST not in tags:
+        return Change(response=response)
+
+    id_ = owner_tag(owner)
+    items = current_reach(context, id_) if owned else frozenset()
+    if "reach" in request:
+        items, warnings = check_reach(context, id_, request["reach"], request.get("meshes", {}))
+        response["uses_exit"] = any(read_reach(each).destination == INTERNET for each in request["reach"])
+        response["warnings"] = list(map(problem_row, (*warnings, *_unlimited_machines(context, id_))))
+    response["subnets"] = sorted(set(map(str, parse_networks(item.destination for item in items if not item.ids))))
+    return Change(response=response)
+
+
+def _asks_for_guest(context: MeshContext, request: NewcomerOptions) -> bool:
+    return "reach" in request or GUEST in resolved_tags(context, request)
+
+
+def _tags(context: MeshContext, request: NewcomerOptions, inherits: bool) -> frozenset[str]:
+    # An empty `reach` must not mean that nothing is limited.
+    if "reach" in request and not (request["reach"] and request.get("owner")):
+        raise LocalError("bad-argument", "a guest's reach needs --owner and --reach", "add both, as in --owner priya")
+    tags = resolved_tags(context, request)
+    if not inherits and not _asks_for_guest(context, request):
+        return tags
+    require_upgraded_members(context.directory, "a guest")
+    return parse_tags([*tags, GUEST])
+
+
+def _requested_restriction(context: MeshContext, request: NewcomerOptions) -> Restriction:
+    lasts = request.get("lasts")
+    if not lasts:
+        return NO_RESTRICTION
+    if request.get("never_expires"):
+        raise LocalError("bad-argument", "`lasts` and `never_expires` exclude each other", "give only one of them")
+    now = context.setting_signer.mesh_time()
+    check_clock(now)
+    return Restriction(ends=now + lasts, since=now)
+
+
+def _inherited_restriction(context: MeshContext, request: NewcomerOptions, owned: list[_Access]) -> Restriction:
+    latest = max(each.ends for each in owned)
+    if latest == NEVER:
+        return NO_RESTRICTION
+    now = context.setting_signer.mesh_time()
+    if latest <= now:
+        message = f"the access of the guest {request['owner']} expired on {utc_text(latest)}"
+        raise LocalError("lasts-needed", message, "say how long the new machine has access, as in --lasts 30d")
+    return Restriction(ends=latest, since=now)
+
+
+def _are_all_guests(owned: list[_Access]) -> bool:
+    return bool(owned) and all(each.is_guest for each in owned)
+
+
+def _access_of_owner(context: MeshContext, request: NewcomerOptions) -> list[_Access]:
+    """Empty for a new person, and for a request without `owner`, such as those of the sign-on service."""
+    owner = request.get("owner")
+    if not owner:
+        return []
+    id_ = owner_tag(owner)
+    inventory = context.inventory
+    machines = _machines_of(inventory, id_)
+    tokens = (each for each in inventory.open_tokens(context.wall()) if id_ in each.tags)
+
+    current = [_access(inventory, each) for each in machines if not each.state.is_departed]
+    current += (_Access(GUEST in token.tags, token.ends or NEVER) for token in tokens)
+    # A guest who replaces her only machine stays a guest.
+    return current or [_access(inventory, each) for each in machines]
+
+
+def _machines_of(inventory: Inventory, id_: str) -> list[Entry]:
+    return [entry for entry in inventory.machines if id_ in inventory.tags_of(entry)]
+
+
+def _access(inventory: Inventory, entry: Entry) -> _Access:
+    """A device is a guest if its peer is one, and its access ends with that of its peer."""
+    is_guest = GUEST in inventory.tags_of(entry)
+    ends = inventory.restriction_of(entry).ends or NEVER
+    if not isinstance(entry, DeviceEntry):
+        return _Access(is_guest, ends)
+    peer = inventory.nodes.get(entry.peer)
+    of_peer = _access(inventory, peer) if peer is not None else _Access(is_guest=False, ends=NEVER)
+    return _Access(is_guest or of_peer.is_guest, min(ends, entry.device.expires, of_peer.ends))
+
+
+def _unlimited_machines(context: MeshContext, id_: str) -> Iterator[Problem]:
+    inventory = context.inventory
+    current = (each for each in _machines_of(inventory, id_) if not each.state.is_departed)
+    if names := first_few(each.name for each in current if not _access(inventory, each).is_guest):
+        message = f"these machines of the same owner are not guests, and keep their access: {names}"
+        yield Problem("owner-not-limited", message, f"`smeg-cli grant NAME --tag {GUEST}` limits one")
