@@ -35,6 +35,7 @@ from actors.control.reports.routes.withheld_offers import with_withheld_reasons,
 from actors.control.reports.shared.lookup import Lookup, find_memberships, find_mesh
 from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.status.conflicts import name_conflicts
+from actors.control.reports.status.features_of_2_0 import unenforced_features
 from actors.control.reports.status.notes import (
     general_notes,
     packet_loss_notes,
@@ -342,6 +343,7 @@ class StatusCache:
         found += self.names(view).notes()
         found += map(view.with_admin_hint, path_problems(view, self.node, now, self.policy))
         found += map(view.with_admin_hint, unsupported_members(view, self.node, now))
+        found += map(view.with_admin_hint, unenforced_features(view, self.node, now))
 
         forbidden_exit = forbidden_exit_problem(view, self.node, needs_dns=not self.policy.local_names)
         if forbidden_exit is not None:
