@@ -10,6 +10,7 @@ another mesh's, or that of a subnet shared in both directions. Packets with `EXI
 The destination selects a chain `toN`. From there a search tree of chains `fromportsN` leads to a chain `fromN`, which
 looks the source up in a set. So a packet passes few rules however many there are, and each group of sources is stored
 once. Likewise, `phoneN` (a device) and `peer` (this host) lead to chains `reachN`, which look the destination up.
+While the mesh has guests, `bridging` checks the connections into other meshes (`crossings.py`).
 
 A verdict map cannot replace the tree: its lookups miss during a table replacement, which resets allowed connections.
 """
