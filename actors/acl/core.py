@@ -160,8 +160,9 @@ class _Mesh(Struct):
 
     @property
     def needs_nftables(self) -> bool:
-        """A guest who is only awaited does not cost a host without nftables its tunnels."""
-        return not self.knows_rules or self.rules.signed.text is not None or bool(self.facts.guests)
+        """A guest who is only awaited or announced does not cost a host without nftables its tunnels."""
+        has_guests = bool(self.facts.guests - self.facts.announced_guests)
+        return not self.knows_rules or self.rules.signed.text is not None or has_guests
 
     @property
     def problems(self) -> list[Problem]:

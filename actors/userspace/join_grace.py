@@ -7,9 +7,9 @@ from ipaddress import IPv4Address, IPv6Address, ip_network
 from math import inf
 
 from smeg import messages as m
+from smeg.acl.effective_rules import effective_rules
 from smeg.acl.entities import known_entities
 from smeg.acl.services import Service
-from smeg.acl.signed_rules import rules_of
 from smeg.acl.verdicts import Evaluator
 from smeg.model.mesh_facts import MeshFacts
 from smeg.util.core import Message
@@ -49,8 +49,8 @@ class JoinGrace:
 
 
 def _has_rule_for(facts: MeshFacts, source: str, destination: str, port: int) -> bool:
-    rules = rules_of(facts.settings.rules.setting)
-    if rules.text is None:
+    rules = effective_rules(facts)
+    if rules.is_open:
         return False
     evaluator = Evaluator(rules.access(known_entities(facts)), ())
     senders = evaluator.sides_at(ip_network(source), is_source=True)

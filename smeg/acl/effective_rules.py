@@ -73,6 +73,10 @@ def effective_rules(facts: MeshFacts, proposed: SignedRules | None = None) -> Ef
     return EffectiveRules(signed, expects_guests=True, reaches=settings.reaches, bridged=bridged)
 
 
+def proposed_access(facts: MeshFacts, proposed: SignedRules, entities: Sequence[Entity]) -> Access:
+    return effective_rules(facts, proposed).access(entities)
+
+
 def bridged_prefixes(facts: MeshFacts) -> tuple[IPv6Network, ...]:
     """The prefixes in other meshes to which members advertise routes. Those of a guest do not count: bridging needs no
     permission, so she could return from a mesh of her own."""

@@ -68,6 +68,8 @@ class Entity(Struct, frozen=True):
     """The networks of the mesh that contain a member's addresses."""
     is_service: bool = False
     """Whether this subnet is a service address. Its `via` are the providers."""
+    is_announced_guest: bool = False
+    """Whether this device was added as a guest, and its tags have not arrived."""
 
     def is_protected_by(self, node: NodeKey) -> bool:
         """Whether `node` enforces the rules for packets to this entity."""
@@ -198,6 +200,7 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
             is_masqueraded=is_masqueraded,
             has_default_route=device.details is not None and device.details.exit,
             standby=spare_peer_of(device, members) if peer == primary else primary,
+            is_announced_guest=address in facts.announced_guests,
         )
 
 

@@ -24,7 +24,7 @@ def guest_indexes(entities: Sequence[Entity]) -> Iterator[int]:
     members = {key for each in tagged if each.kind is Kind.MEMBER for key in each.via}
     for i, entity in enumerate(entities):
         is_served_by_guest = entity.kind is not Kind.INTERNET and not members.isdisjoint(entity.via)
-        if GUEST in entity.tags or is_served_by_guest:
+        if GUEST in entity.tags or entity.is_announced_guest or is_served_by_guest:
             yield i
 
 

@@ -4,6 +4,7 @@ a test's two *sides*, its source and its destination, may stand for many entitie
 - A test fails at the first pair of entities that contradicts it.
 - If a side is a set, such as a group or a tag, pairs of an entity with itself are skipped.
 - A pair that no rule can block, such as a host and its own device, is a warning. It fails a test of that host alone.
+- With `reach: yes`, the source covers the same guests as in a rule. With `reach: no`, it covers all that it can mean.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from smeg.acl.entities import Kind
 from smeg.acl.guests import NON_GUESTS
 from smeg.acl.parser import ALL, PREFIXES, Rules, Test
 from smeg.acl.services import EVERYTHING, format_services
-from smeg.acl.verdicts import Evaluator, Side, is_same_location
+from smeg.acl.verdicts import Evaluator, Side, Verdict, is_same_location
 
 
 class Finding(Struct, frozen=True):
@@ -42,6 +43,8 @@ def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Findin
     reach = "yes" if test.reach else "no"
     expectation = f"expected `reach: {reach}`, but"
     sources = [each for each in evaluator.sides(test.source, is_source=True) if each.entity.can_initiate]
+    if test.reach:
+        sources = evaluator.without_unnamed_guests(sources, test.source)
     destinations = evaluator.sides(test.destination, is_source=False)
     if test.reach and not (sources and destinations):
         empty_side = test.destination if sources else test.source
@@ -61,12 +64,17 @@ def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Findin
         pair = _describe_pair(source, destination, test)
         can_rules_fix_it = not verdict.allowed or verdict.rule is not None
         if can_rules_fix_it or is_about_one_host:
-            by_rules = f"the rule on line {verdict.rule.line} allows it" if verdict.rule else "no rule allows it"
-            yield Finding(test.line, f"{pair}: {expectation} {verdict.reason or by_rules}")
+            yield Finding(test.line, f"{pair}: {expectation} {_cause(verdict)}")
             return
         if not has_warned:
             has_warned = True
             yield Finding(test.line, f"{pair}: this pair is left out, because {verdict.reason}", fails=False)
+
+
+def _cause(verdict: Verdict) -> str:
+    if verdict.reason:
+        return verdict.reason
+    return f"the rule on line {verdict.rule.line} allows it" if verdict.rule else "no rule allows it"
 
 
 def _describe_pair(source: Side, destination: Side, test: Test) -> str:

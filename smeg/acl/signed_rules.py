@@ -12,7 +12,7 @@ A member ignores each rule that it does not understand. That fails closed, becau
 from __future__ import annotations
 
 import zlib
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from functools import cached_property, lru_cache
 from typing import Any
@@ -113,6 +113,7 @@ class SignedRules(Struct, frozen=True, dict=True):
 
 NO_RULES = SignedRules(None)
 DENY_ALL = SignedRules("")
+AccessUnder = Callable[[SignedRules, Sequence[Entity]], Access]
 
 
 def pack(signed: SignedRules, longest: int = MAX_VALUE_BYTES) -> bytes:
@@ -172,10 +173,11 @@ def check_proposal(
     current: SignedRules,
     former: Iterable[str] = (),
     keep_bindings: bool = False,
+    access_under: AccessUnder = SignedRules.access,
 ) -> CheckedRules:
     """Run `check` on a user's text, and enforce the size limits. Raises `LocalError`."""
     _check_length(text)
-    checked = check(text, entities, meshes, current, former, keep_bindings)
+    checked = check(text, entities, meshes, current, former, keep_bindings, access_under)
     _check_length(checked.signed.text or "")  # The tags of owners are longer than their names.
     if not checked.mistakes:
         pack(checked.signed, longest=MAX_VALUE_BYTES - _HEADROOM)  # Raises if the value is too long.
@@ -195,9 +197,11 @@ def check(
     current: SignedRules = NO_RULES,
     former: Iterable[str] = (),
     keep_bindings: bool = False,
+    access_under: AccessUnder = SignedRules.access,
 ) -> CheckedRules:
     """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names. `former` are ids of
-    nodes that may no longer be among the entities. With `keep_bindings`, no name in `current` gets other ids."""
+    nodes that may no longer be among the entities. With `keep_bindings`, no name in `current` gets other ids.
+    `access_under` gives the access that the file's tests are about."""
     if misleading := list(misleading_characters(text)):
         return CheckedRules(SignedRules(text), misleading)
     parsed = read(text)
@@ -215,7 +219,7 @@ def check(
         return CheckedRules(signed, mistakes)
 
     signed = with_parts_of_mapped_subnets(signed, entities)
-    access = signed.access(entities)
+    access = access_under(signed, entities)
     # Only a text without other mistakes can be tested.
     findings = list(run_tests(access, parsed.rules))
     mistakes = [(each.line, each.message) for each in findings if each.fails]
@@ -230,7 +234,7 @@ def check(
 
 def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:
     """Bind the name of each mapped (1:1 NAT) subnet also to the narrower prefixes in it that the rules name, so that a
-    rule for 10.9.0.0/24 covers 10.9.0.5. Members derive such containment only for unmapped prefixes."""
+    rule for 10.9.0.0/24 covers 10.9.0.5. Members with 1.9.0 derive that only for unmapped prefixes."""
     networks: dict[str, Network] = {}
     for name in signed.used_names:
         network = as_network(name)
@@ -277,7 +281,7 @@ def _warnings(access: Access, rules: Rules) -> Diagnostics:
     found: Diagnostics = []
     for rule in rules.allow:
         for name in rule.sources:
-            sources = access.bitmap(name)
+            sources = access.sources(name)
             if sources and not sources & access.initiators:
                 message = f"{name}: machines there cannot open connections to members, unless it is shared --both-ways"
                 found.append((rule.line, message))

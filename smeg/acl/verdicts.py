@@ -25,6 +25,9 @@ from smeg.acl.guests import NON_GUESTS
 from smeg.acl.network_index import NetworkIndex
 from smeg.acl.parser import ALL, Rule
 from smeg.acl.services import EVERYTHING, Services, intersection, union
+from smeg.model.settings.owners import owners_of
+from smeg.model.settings.reaches import ReachItem
+from smeg.model.settings.tags import GUEST
 from smeg.util.public_addresses import has_public
 from smeg.util.replacing import replace
 
@@ -45,8 +48,10 @@ class Verdict(Struct, frozen=True):
     """All services that the source reaches there."""
     rule: Rule | None = None
     reason: str = ""
-    """Why the verdict does not depend on the rules. Empty if it does."""
+    """Why the verdict does not follow from the ACL alone. Empty if it does."""
     note: str = ""
+    lacks_reach: bool = False
+    """Whether the source is a guest, and is refused for lack of a reach or a rule."""
 
 
 class _Prefix(Struct, frozen=True):
@@ -71,7 +76,8 @@ class _SideResolver:
     def _placeholder(self, name: str) -> Iterator[Entity]:
         kind, _, value = name.partition(":")
         if kind == "tag" and not self._real_access.bitmap(name):
-            yield Entity(Kind.MEMBER, name, f"a member with {name}", tags=frozenset([value]), both_ways=True)
+            tags = frozenset([value, GUEST] if value in self._real_access.reaches else [value])
+            yield Entity(Kind.MEMBER, name, f"a member with {name}", tags=tags, both_ways=True)
         elif kind == "site" and not self._real_access.bitmap(name):
             yield Entity(Kind.NETWORK, name, f"a network at {name}", site=value, both_ways=True)
         else:
@@ -94,6 +100,14 @@ class _SideResolver:
 
     def side(self, index: int) -> Side:
         return Side(self._access.entities[index], index)
+
+    def is_guest(self, side: Side) -> bool:
+        return side.index is not None and bool(self._access.guests & (1 << side.index))
+
+    def without_unnamed_guests(self, sides: Iterable[Side], name: str) -> list[Side]:
+        """Leave out the guests that this name does not cover in the `from` of a rule."""
+        unnamed = self._access.guests & ~self._access.sources(name)
+        return [each for each in sides if each.index is None or not unnamed & (1 << each.index)]
 
     def is_placeholder(self, side: Side) -> bool:
         return side.index is not None and side.index >= len(self._real_access.entities)
@@ -198,14 +212,25 @@ class Evaluator(_SideResolver):
 
     def _by_rules(self, source: Side, destination: Side, services: Services) -> Verdict:
         assert destination.index is not None
-        if self._access.rules is None:
+        is_guest = self.is_guest(source)
+        if self._access.rules is None and not is_guest:
             (implicit_allow_all,) = self._access.resolved
             return Verdict(True, EVERYTHING, implicit_allow_all.rule)
         sources = self._matched_as(source, destination.entity)
-        rules = [each.rule for each in self._access.rules_to(destination.index) if each.sources & sources]
-        first = next((rule for rule in rules if intersection(rule.services, services)), None)
-        reached = union(service for rule in rules for service in rule.services)
-        return Verdict(allowed=first is not None, reached=reached, rule=first)
+        matching = [each for each in self._access.rules_to(destination.index) if each.sources & sources]
+        reached = union(service for each in matching for service in each.rule.services)
+        first = next((each for each in matching if intersection(each.rule.services, services)), None)
+        if first is not None:
+            reason = self._by_reach(source.entity, first.reach) if first.reach else ""
+            return Verdict(True, reached, first.rule, reason)
+        if is_guest:
+            reason = f"{source.entity.name} is a guest, and neither a reach nor a rule allows it"
+            return Verdict(False, reached, reason=reason, lacks_reach=True)
+        return Verdict(False, reached)
+
+    def _by_reach(self, guest: Entity, item: ReachItem) -> str:
+        people = (owner.name for owner in owners_of(guest.tags) if item in self._access.reaches.get(owner.id, ()))
+        return f"the reach of {' and '.join(people)} has {item}"
 
     def pairs(
         self, sources: Iterable[Side], destinations: Iterable[Side], services: Services, allowed: bool
@@ -252,7 +277,8 @@ def _adjust_for_device(verdict: Verdict, device: Entity, destination: Entity, se
     if destination.kind is Kind.MEMBER and device.via & destination.via:
         verdict = replace(verdict, reached=union((*verdict.reached, *DNS)))
         if not verdict.allowed and services != EVERYTHING and intersection(services, DNS):
-            return replace(verdict, allowed=True, reason="a phone may always send DNS queries to its peer")
+            reason = "a phone may always send DNS queries to its peer"
+            return replace(verdict, allowed=True, reason=reason, lacks_reach=False)
     return verdict
 
 

@@ -194,7 +194,7 @@ RULES_UNDO = Command(
     actor="mesh", effect="update", requires=("documents",), http=Http("POST /meshes/{mesh}/rules/undo", "undo_rules"),
 )  # fmt: skip
 RULES_REMOVE = Command(
-    "rules-remove", InMesh, AppliedRules, "Remove all rules, which allows all traffic.",
+    "rules-remove", InMesh, AppliedRules, "Remove all rules, which allows all traffic except from guests.",
     actor="mesh", effect="update", requires=("documents",), http=Http("DELETE /meshes/{mesh}/rules", "remove_rules"),
 )  # fmt: skip
 

@@ -38,7 +38,7 @@ from smeg.model.routes.sites import Sites
 from smeg.model.settings.dns_records import SubnetHost
 from smeg.model.settings.merged_state import NO_CLOCK
 from smeg.model.settings.settings_in_force import SettingsInForce
-from smeg.model.settings.tags import GUEST, tags_of_device
+from smeg.model.settings.tags import GUEST, awaits_guest_tag, tags_of_device
 from smeg.util.replacing import replace
 
 
@@ -169,9 +169,18 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         return guests.addresses
 
     @cached_property
+    def announced_guests(self) -> frozenset[IPv6Address]:
+        """The devices that are guests only by the word of their peer, until their tags arrive."""
+        found = set()
+        for address, (peer, device) in self.devices.items():
+            if awaits_guest_tag(device.primary_peer or peer, device, self.settings.merged_states):
+                found.add(address)
+        return frozenset(found)
+
+    @cached_property
     def guests(self) -> frozenset[IPv6Address]:
-        """The overlay addresses of the members and devices with the tag `guest`."""
-        found = set(self.guest_members.values())
+        """The overlay addresses of the members and devices with the tag `guest`, and of the `announced_guests`."""
+        found = {*self.guest_members.values(), *self.announced_guests}
         for address, (peer, device) in self.devices.items():
             if GUEST in tags_of_device(device.primary_peer or peer, device, self.settings.merged_states):
                 found.add(address)

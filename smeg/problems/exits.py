@@ -45,6 +45,7 @@ EXIT_FORBIDDEN = ProblemKind(
     "The host uses an exit node, but no access rule lets it reach the internet, or send DNS queries there.",
     "an admin can add `{rule}` with `smeg-cli rules edit {mesh}`; or run `smeg-cli exit off`",
     explains=(EXIT_NO_RESOLVER,),
+    guest="an admin can run `smeg-cli grant --owner {owner} --reach {reach}`; or run `smeg-cli exit off`",
 )
 EXIT_DAEMON_DOWN = ProblemKind(
     "exit-daemon-down",

@@ -9,6 +9,8 @@ from ipaddress import IPv4Network, ip_network
 from itertools import product
 from random import Random
 
+from smeg.acl.differences import Change, differences
+from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import INTERNET_ENTITY, Entity, Kind, Network, contains
 from smeg.acl.senders import senders
 from smeg.acl.services import Service
@@ -28,6 +30,10 @@ PORTS = ("22/tcp", "80/tcp", "53/udp", "icmp")
 def checked(allow: object, *tests: object, entities: Sequence[Entity] = ENTITIES) -> CheckedRules:
     text = json.dumps({"groups": {"team": ["ada", "tag:later"]}, "allow": allow, "tests": tests})
     return check(text, entities, MESHES)
+
+
+def acl_differences(before: SignedRules, after: SignedRules, entities: Sequence[Entity]) -> list[Change]:
+    return differences(EffectiveRules(before), EffectiveRules(after), entities)
 
 
 def random_mesh(random: Random) -> list[Entity]:
@@ -130,8 +136,8 @@ def is_packet(one: Machine, other: Machine, entities: Sequence[Entity]) -> bool:
 class Kernels:
     """The tables of all members."""
 
-    def __init__(self, signed: SignedRules, entities: Sequence[Entity]) -> None:
-        access = signed.access(entities)
+    def __init__(self, rules: SignedRules | EffectiveRules, entities: Sequence[Entity]) -> None:
+        access = rules.access(entities)
         members = {min(each.via): each for each in entities if each.kind is Kind.MEMBER}
         self._ipv4 = {node: each.networks[-1] for node, each in members.items()}
         self._targets = {node: targets(access, node, NETWORKS) for node in members}

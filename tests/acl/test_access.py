@@ -10,13 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.acl.access import indexes
-from smeg.acl.differences import differences
 from smeg.acl.entities import Entity, Kind
 from smeg.acl.parser import read
 from smeg.acl.services import EVERYTHING, Service
-from smeg.acl.signed_rules import SignedRules, check, pack, unpack
+from smeg.acl.signed_rules import NO_RULES, SignedRules, check, pack, unpack
 from smeg.acl.targets import Target, targets
 from tests.acl.entities import ADA, BO, CY, ENTITIES, MESH, OFFICE, PHONE, SHARED, WEB, key
+from tests.acl.random_meshes import acl_differences
 from tests.acl.sample_rules import MEANT, SERVICES, allows, signed
 from tests.helpers.builders import QUICK
 
@@ -56,28 +56,28 @@ def test_every_change_of_access_is_reported(before, after):
     changes = any(
         allows(before, *pair, *packet) != allows(after, *pair, *packet) for pair, packet in product(pairs, PACKETS)
     )
-    found = differences(signed(before), signed(after), ENTITIES)
+    found = acl_differences(signed(before), signed(after), ENTITIES)
     assert bool(found) >= changes
-    assert not differences(signed(after), signed(after), ENTITIES)
+    assert not acl_differences(signed(after), signed(after), ENTITIES)
 
 
 def test_gained_and_lost_access_is_described_in_words():
     after = signed([{"from": ["team"]}, {"from": ["all"], "to": ["web"], "ports": ["22/tcp"]}])
-    lines = [str(change) for change in differences(None, after, ENTITIES)]
+    lines = [str(change) for change in acl_differences(NO_RULES, after, ENTITIES)]
     assert "lost by cy and phone: everything but ssh on web" in lines
     more = signed([{"from": ["team"]}, {"from": ["all"], "to": ["web"], "ports": ["22/tcp", "icmp"]}])
-    changes = differences(after, more, ENTITIES)
+    changes = acl_differences(after, more, ENTITIES)
     assert [str(change) for change in changes] == ["gained by cy and phone: icmp on web"]
 
 
 def test_another_mesh_is_named_when_it_gains_or_loses():
     before = check("allow: [{from: mesh:work, to: web}]", ENTITIES, {"a" * 32: "work"}).signed
     after = check("allow: [{from: 2001:db8::/32, to: ada}]", ENTITIES, {}).signed
-    assert [str(change) for change in differences(before, after, ENTITIES)] == [
+    assert [str(change) for change in acl_differences(before, after, ENTITIES)] == [
         "lost by mesh:work: everything on web",
         "gained by 2001:db8::/32: everything on ada",
     ]
-    assert all("mesh:work" not in change.destinations for change in differences(None, before, ENTITIES))
+    assert all("mesh:work" not in change.destinations for change in acl_differences(NO_RULES, before, ENTITIES))
 
 
 def test_all_is_the_network_of_the_mesh_and_not_a_list_of_its_members():

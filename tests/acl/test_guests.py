@@ -1,4 +1,4 @@
-"""`non-guests` in the rules, what guests gain by `all`, and the names that keep their machines."""
+"""`non-guests` in the rules, and the names that keep their machines."""
 
 import json
 from ipaddress import ip_network
@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from smeg.acl.access import indexes
-from smeg.acl.differences import differences, guest_gains
+from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Kind
 from smeg.acl.named_members import NamedMembers
 from smeg.acl.rebinding import stale_names
@@ -64,7 +64,7 @@ def test_a_group_or_a_bound_machine_of_that_name_takes_precedence_but_no_newcome
 def test_the_tests_of_a_file_know_the_name_and_a_future_guest():
     tests = "tests: [{from: tag:guest, to: ada, reach: no}, {from: non-guests, to: non-guests, port: 22, reach: yes}]"
     assert not check(f"{STAFF_ONLY}\n{tests}", ENTITIES, {}).mistakes
-    assert check(f"allow: [{{from: all}}]\n{tests}", ENTITIES, {}).mistakes
+    assert check(f"allow: [{{from: [all, tag:guest]}}]\n{tests}", ENTITIES, {}).mistakes
 
 
 @pytest.mark.parametrize("seed", range(25))
@@ -89,47 +89,18 @@ def test_the_filters_treat_non_guests_like_a_list_of_them(seed):
             assert by_name.pass_on(one, other, SSH) == by_list.pass_on(one, other, SSH), (one, other)
 
 
+@pytest.mark.parametrize("text", [STAFF_ONLY, "allow: [{from: all}]", None])
 @pytest.mark.parametrize("guests", [0, 1, 5])
-def test_a_filter_admits_each_of_many_unnamed_members_but_no_address_that_it_does_not_know(guests):
+def test_a_filter_admits_each_of_many_unnamed_members_but_no_address_that_it_does_not_know(guests, text):
     staff = [member(f"m{number}", number) for number in range(100, 160)]
     visitors = [member(f"g{number}", number, "guest") for number in range(200, 200 + guests)]
     members = {min(each.via): each for each in (ADA, *staff, *visitors)}
-    rules = signed(STAFF_ONLY)
+    rules = EffectiveRules(signed(text) if text else NO_RULES, expects_guests=text != STAFF_ONLY)
     relevant = NamedMembers(rules, key("ada")).relevant(members, (EXIT,))
     own = targets(rules.access(relevant), key("ada"), [MESH])[0]
     assert all(own.allows(each.real_prefix, SSH) for each in staff)
     assert not any(own.allows(each.real_prefix, SSH) for each in visitors)
     assert not own.allows(ip_network("fd53::ffff"), SSH)
-
-
-HER_RULE = "{from: priya, to: web, ports: 22}"
-LIMITED = f"allow: [{{from: non-guests}}, {HER_RULE}]"
-
-
-@pytest.mark.parametrize(
-    ("before", "after", "gains"),
-    [
-        (LIMITED, "allow: [{from: all, to: ada, ports: 80}]", ["80 on ada"]),
-        (LIMITED, "allow: [{to: web, ports: [22/tcp, icmp]}]", ["icmp on web"]),
-        (LIMITED, "groups: {we: [all]}\nallow: [{from: we, to: bo}]", ["everything on bo"]),
-        (LIMITED, "allow: [{from: all, to: web, ports: 22}]", []),
-        (LIMITED, "allow: [{from: all, to: ada}, {from: tag:guest, to: ada}]", []),
-        (LIMITED, "allow: [{from: priya}]", []),
-        (None, "allow: [{from: all}]", []),
-    ],
-)
-def test_a_guest_gains_only_what_is_new_and_not_given_to_her_by_name(before, after, gains):
-    found = guest_gains(signed(before) if before else NO_RULES, signed(after), WITH_GUEST)
-    assert [str(each) for each in found] == [f"gained by priya: {each}" for each in gains]
-
-
-def test_a_removal_of_the_rules_is_a_gain_only_if_there_are_guests():
-    assert {each.sources for each in guest_gains(signed(LIMITED), NO_RULES, WITH_GUEST)} == {"priya"}
-    assert not guest_gains(signed(LIMITED), NO_RULES, ENTITIES)
-
-
-def test_the_first_rule_takes_access_only_from_guests():
-    assert {each.sources for each in differences(NO_RULES, signed(STAFF_ONLY), WITH_GUEST)} == {"priya"}
 
 
 def test_a_renamed_machine_keeps_its_name_in_the_rules_until_another_takes_it():

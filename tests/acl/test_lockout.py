@@ -6,6 +6,7 @@ from ipaddress import ip_network
 
 import pytest
 
+from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.lockout import Incoming, would_block
 from smeg.acl.signed_rules import NO_RULES, check
 from smeg.util.replacing import replace
@@ -16,6 +17,8 @@ ENTITIES = (
     replace(WEB, networks=(*WEB.networks, ip_network("10.77.0.4"))),
     *(BO, PHONE, SHARED, EXIT),
 )
+
+OPEN = EffectiveRules(NO_RULES)
 
 
 def signed(rule):
@@ -37,7 +40,9 @@ def signed(rule):
 )
 def test_a_connection_through_the_mesh_ends_unless_a_rule_allows_its_port(client, server, keeping):
     def is_ended(rule):
-        return would_block(Incoming.between(client, server, 2222), key("web"), NO_RULES, signed(rule), ENTITIES)
+        return would_block(
+            Incoming.between(client, server, 2222), key("web"), OPEN, EffectiveRules(signed(rule)), ENTITIES
+        )
 
     assert not is_ended(f"{{{keeping}, ports: 2222}}")
     assert is_ended(f"{{{keeping}, ports: [22, 2222/udp]}}")
@@ -60,4 +65,6 @@ def test_a_connection_through_the_mesh_ends_unless_a_rule_allows_its_port(client
     ],
 )
 def test_a_connection_that_this_node_does_not_filter_stays(client, server):
-    assert not would_block(Incoming.between(client, server, 22), key("web"), NO_RULES, signed("{from: bo}"), ENTITIES)
+    assert not would_block(
+        Incoming.between(client, server, 22), key("web"), OPEN, EffectiveRules(signed("{from: bo}")), ENTITIES
+    )

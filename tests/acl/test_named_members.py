@@ -8,6 +8,7 @@ from ipaddress import ip_network
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Entity
 from smeg.acl.named_members import NamedMembers
 from smeg.acl.senders import senders
@@ -46,7 +47,7 @@ def signed(rules: object) -> SignedRules:
     ).signed
 
 
-def enforced(rules: SignedRules, entities: tuple[Entity, ...], own: str) -> object:
+def enforced(rules: EffectiveRules, entities: tuple[Entity, ...], own: str) -> object:
     access = rules.access(entities)
     return targets(access, key(own), NETWORKS), senders(access, key(own), NETWORKS)
 
@@ -54,15 +55,15 @@ def enforced(rules: SignedRules, entities: tuple[Entity, ...], own: str) -> obje
 @QUICK
 @given(RULES, st.sampled_from(("ada", "web", "eve")), st.lists(PRESENT, max_size=4), st.sets(st.sampled_from(OTHERS)))
 def test_the_same_is_enforced_while_members_come_and_go(rules, own, memberships, chosen):
-    named, others = NamedMembers(signed(rules), key(own)), [each for each in OTHERS if each in chosen]
+    named, others = NamedMembers(EffectiveRules(signed(rules)), key(own)), [each for each in OTHERS if each in chosen]
     for present in memberships:
         members = {node: MEMBERS[node] for node in sorted({*present, key(own), key("web")})}
-        wanted = enforced(named.signed, (*members.values(), *others), own)
-        assert enforced(named.signed, named.relevant(members, others), own) == wanted
+        wanted = enforced(named.rules, (*members.values(), *others), own)
+        assert enforced(named.rules, named.relevant(members, others), own) == wanted
 
 
 def test_a_newcomer_that_no_rule_names_changes_nothing():
-    named = NamedMembers(signed([{"from": "all", "ports": 22}, {"from": "team"}]), key("ada"))
+    named = NamedMembers(EffectiveRules(signed([{"from": "all", "ports": 22}, {"from": "team"}])), key("ada"))
     before = named.relevant({node: each for node, each in MEMBERS.items() if node != key("fay")}, ())
     assert len(before) == 4
     assert named.relevant(MEMBERS, ()) == before

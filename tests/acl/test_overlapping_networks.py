@@ -11,7 +11,8 @@ from random import Random
 import pytest
 
 from actors.control.reports.access.connection_check import ConnectionCheck
-from smeg.acl.differences import Change, differences
+from smeg.acl.differences import Change
+from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Entity, Kind
 from smeg.acl.services import read_service
 from smeg.errors import LocalError
@@ -20,6 +21,7 @@ from tests.acl.random_meshes import (
     MESHES,
     Kernels,
     Machine,
+    acl_differences,
     checked,
     is_packet,
     machines,
@@ -87,7 +89,7 @@ def test_free_addresses_of_the_mesh_are_no_part_of_a_wide_network() -> None:
     found = checked([{"from": "10.77.0.0/24"}], entities=ENTITIES)
     assert any("10.77.0.0/24: no member shares" in message for _, message in found.warnings)
     with pytest.raises(LocalError, match="neither in home nor shared"):
-        ConnectionCheck(found.signed, ENTITIES, HOME, MESHES).answer("10.77.0.99", "web", "")
+        ConnectionCheck(EffectiveRules(found.signed), ENTITIES, HOME, MESHES).answer("10.77.0.99", "web", "")
 
 
 def test_a_test_about_a_wide_network_is_not_about_the_sites_that_are_mapped_into_it() -> None:
@@ -115,7 +117,7 @@ def test_the_preview_lists_what_changes_in_the_tables(seed: int, monkeypatch: py
     pool = [{**rule, "ports": ["22/tcp"]} for _ in range(8) for rule in random_rules(random, entities)]
     few = [{**rule, "from": rule["from"][:1], "to": rule["to"][:1]} for rule in pool]
     before, after = (checked(random.sample(few, len(few) * 2 // 3), entities=entities).signed for _ in range(2))
-    changes = differences(before, after, entities)
+    changes = acl_differences(before, after, entities)
     assert [each.gains for each in changes] == sorted(each.gains for each in changes)
     lost, gained = (listed_pairs(changes, gains, entities) for gains in (False, True))
     old, new = Kernels(before, entities), Kernels(after, entities)
@@ -131,18 +133,18 @@ def test_a_removed_rule_is_no_loss_if_another_allows_the_same() -> None:
     many = [{"from": "ada", "to": "web", "ports": port} for port in range(1, 41)]
     before = checked([*many, {"from": "bo", "to": "web"}], entities=ENTITIES).signed
     after = checked([*many[20:], *many[20:], {"from": "ada", "to": "web", "ports": "1-20"}], entities=ENTITIES).signed
-    assert [str(each) for each in differences(before, after, ENTITIES)] == ["lost by bo: everything on web"]
+    assert [str(each) for each in acl_differences(before, after, ENTITIES)] == ["lost by bo: everything on web"]
 
 
 def test_a_part_of_a_subnet_loses_nothing_when_the_mapped_subnet_replaces_it() -> None:
     part, whole = (checked([{"from": "ada", "to": to}], entities=ENTITIES) for to in ("192.168.1.9", "10.77.129.0/24"))
-    assert [each.gains for each in differences(part.signed, whole.signed, ENTITIES)] == [True]
+    assert [each.gains for each in acl_differences(part.signed, whole.signed, ENTITIES)] == [True]
 
 
 def test_a_change_that_is_too_large_to_compare_is_listed_rule_by_rule(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("smeg.acl.differences.MAX_STEPS", 1)
     before, after = (checked([{"from": name, "to": "web"}], entities=ENTITIES).signed for name in ("cy", "bo"))
-    assert [(each.gains, each.sources) for each in differences(before, after, ENTITIES)] == [
+    assert [(each.gains, each.sources) for each in acl_differences(before, after, ENTITIES)] == [
         (False, "cy"),
         (True, "bo"),
     ]

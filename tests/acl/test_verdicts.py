@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from actors.control.reports.access.connection_check import ConnectionCheck
-from smeg.acl.differences import differences
+from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Entity, Kind
 from smeg.acl.services import read_service
 from smeg.acl.signed_rules import SignedRules, check
@@ -24,6 +24,7 @@ from tests.acl.random_meshes import (
     PORTS,
     Kernels,
     Machine,
+    acl_differences,
     checked,
     is_packet,
     machines,
@@ -34,7 +35,7 @@ from tests.helpers.variations import long_cases
 
 
 def why(signed: SignedRules, source: str, to: str, port: str = "", entities: Sequence[Entity] = ENTITIES) -> Any:
-    return ConnectionCheck(signed, entities, HOME, MESHES).answer(source, to, port)
+    return ConnectionCheck(EffectiveRules(signed), entities, HOME, MESHES).answer(source, to, port)
 
 
 def spelt(random: Random, machine: Machine) -> str:
@@ -54,7 +55,7 @@ def test_why_and_the_tests_of_a_file_say_what_the_kernels_do(seed: int) -> None:
     asked = [{"from": spelt(random, one), "to": spelt(random, other), "port": port} for one, other, port in packets]
     tested = checked(allow, *({**each, "reach": True} for each in asked[:40]), entities=entities)
     kernels, untested = Kernels(tested.signed, entities), Kernels(checked(allow, entities=entities).signed, entities)
-    question = ConnectionCheck(tested.signed, entities, HOME, MESHES)
+    question = ConnectionCheck(EffectiveRules(tested.signed), entities, HOME, MESHES)
     tests = []
     for (one, other, port), names in zip(packets, asked, strict=True):
         passes = kernels.pass_on(one, other, *read_service(port))
@@ -142,7 +143,7 @@ def test_the_time_of_a_check_grows_in_proportion_to_the_addresses() -> None:
         allow = [{"from": "ada", "to": each} for each in addresses]
         tests = [{"from": "bo", "to": each, "reach": False} for each in addresses[::4]]
         began = process_time()
-        assert differences(SignedRules("allow: []"), checked(allow, *tests, entities=entities).signed, entities)
+        assert acl_differences(SignedRules("allow: []"), checked(allow, *tests, entities=entities).signed, entities)
         return process_time() - began
 
     assert seconds(1000) < 25 * seconds(100)

@@ -49,27 +49,16 @@ def test_a_script_undoes_rules_only_with_yes(laptop):
         assert rules_of(laptop) == rules
 
 
-def test_a_guest_gains_access_by_all_or_a_removal_only_after_a_yes(laptop, tmp_path):
-    staff_only, everybody = "allow: [{from: non-guests}]", "allow: [{from: all}]"
-    (tmp_path / "all").write_text(everybody)
-    laptop.does("grant", "web", "--tag", "guest")
-    laptop.does("rules", "apply", "-", input=SSH)
-    assert "guests are not limited: web gains" in laptop.cli("rules", "remove")[2]  # A script for 1.8 goes on.
-    assert rules_of(laptop) == ""
-
-    laptop.does("rules", "apply", "-", "--confirm", "10m", input=staff_only)
-    assert "guests are not limited" in at_terminal(laptop, "rules undo", b"n\n")[1]
-    laptop.does("rules", "confirm")
-    for command in (f"apply {tmp_path}/all", "remove"):
-        assert laptop.refuses("rules", *command.split()).code == "unconfirmed"
-        assert "guests are not limited" in at_terminal(laptop, f"rules {command}", b"n\n")[1]
-    assert rules_of(laptop) == staff_only
-    at_terminal(laptop, f"rules apply {tmp_path}/all", b"y\n")
-    assert rules_of(laptop) == everybody
-    laptop.does("rules", "undo", "--yes")
-    laptop.does("rules", "remove", "--yes")
-    assert rules_of(laptop) == ""
-    laptop.does("revoke", "web", "--tag", "guest")
+def test_a_guest_keeps_only_her_reach_with_all_and_without_rules(laptop):
+    laptop.does("grant", "web", "--tag", "guest", "--owner", "priya")
+    laptop.does("grant", "--owner", "priya", "--reach", "laptop:80")
+    laptop.does("rules", "apply", "-", input="allow: [{from: all}]")
+    for _ in range(2):
+        assert "the reach of priya has laptop:80" in laptop.cli("why", "web", "laptop", "--port", "80")[1]
+        assert "--reach laptop:22" in laptop.cli("why", "web", "laptop", "--port", "22")[1]
+        assert "the guest machines of priya reach laptop:80" in laptop.cli("rules", "status")[1]
+        laptop.does("rules", "remove", "--yes")
+    laptop.does("revoke", "web", "--tag", "guest", "--owner", "priya")
 
 
 def test_undo_finds_a_renamed_machine_that_only_the_previous_rules_call_by_its_old_name(laptop):

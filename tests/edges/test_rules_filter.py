@@ -13,6 +13,7 @@ import pytest
 
 from actors.control.reports.access.connection_check import ConnectionCheck
 from scenarios.real.hosts import Host
+from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.nft_table import rules_filter
 from smeg.acl.senders import senders
 from smeg.acl.targets import targets
@@ -154,7 +155,7 @@ def test_the_router_of_a_wide_network_does_what_why_says() -> None:
             access = rules.access(WIDE)
             wanted = targets(access, key("bo"), NETWORKS), 0, "", NETWORKS, senders(access, key("bo"), NETWORKS)
             router.run(LOAD, input=replacement_script("inet", "test", table_body(rules_filter("smeg-test", *wanted))))
-            why = ConnectionCheck(rules, WIDE, HOME, MESHES).answer
+            why = ConnectionCheck(EffectiveRules(rules), WIDE, HOME, MESHES).answer
             for host, pairs in (
                 (mesh, same_family(IN_MESH, (*ROUTER, *OFFICE))),
                 (office, same_family(OFFICE, ROUTER)),

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from actors.acl.core import LATE_RULES_SECONDS, LOAD_SECONDS, Rules
+from actors.acl.core import LOAD_SECONDS, Rules
 from smeg import messages as m
 from smeg.model.settings.enforced_rules import FallbackPolicy
 from smeg.problems.nftables import NftError
@@ -19,13 +19,11 @@ from tests.mesh.admins_world import MESH, AdminsWorld
 INTERFACE = "smeg-home"
 GUEST = IPv6Address("fd00::9")
 REFUSED = NftError("Error: refused")
-WITHOUT_GUESTS = 3
 
 
 @pytest.fixture(scope="module")
 def versions():
-    """The key of a mesh's founder, and the mesh's facts without rules, and with their versions 1 to 3.
-    Only the last leaves guests out."""
+    """The key of a mesh's founder, and the mesh's facts without rules, and with their versions 1 and 2."""
     world = AdminsWorld(1, hosts=1, admins=1)
     (admin,) = world.hosts
     view = admin.dashboard.find(MESH)
@@ -34,9 +32,6 @@ def versions():
         admin.apply(port)
         world.run(1.0)
         facts.append(view.facts)
-    admin.do("rules-apply", text="allow: [{from: non-guests}]")
-    world.run(1.0)
-    facts.append(view.facts)
     return admin.key, [replace(facts_changed(view.id, each.members), facts=each) for each in facts]
 
 
@@ -61,16 +56,21 @@ class Node:
                 self.wanted = message
             elif isinstance(message, m.TunnelsAllowed):
                 self.has_tunnels, self.guests = message.has_tunnels, message.guests
+            elif isinstance(message, m.RulesEnforced):
+                self.report = message
 
-    def learn(self, version: int, guests=()) -> None:
-        facts = self._facts[version]
-        self.tell(replace(facts, members=replace(facts.members, guests=frozenset(guests))))
+    def learn(self, version: int, guests=(), awaits_guest=False) -> None:
+        message = self._facts[version]
+        facts = replace(message.facts, awaits_guest=awaits_guest)
+        vars(facts)["guests"] = frozenset(guests)
+        self.tell(replace(message, facts=facts))
 
     def load(
         self, error: NftError | None = None, fallback=FallbackPolicy.OPEN, wanted: m.FilterWanted | None = None
     ) -> None:
         wanted = wanted or self.wanted
-        self.tell(m.FilterLoaded(self.mesh, wanted.number, wanted.version, error, fallback, wanted.guests))
+        echoed = wanted.guests, wanted.lists_addresses
+        self.tell(m.FilterLoaded(self.mesh, wanted.number, wanted.version, error, fallback, *echoed))
 
     def wait(self, seconds: float) -> None:
         self._now += seconds
@@ -161,7 +161,7 @@ def test_only_a_guest_waits_for_the_table_that_limits_her(versions) -> None:
     node = Node(versions, awaits_firewall=True)
     node.learn(0)
     open_table = node.wanted
-    node.learn(WITHOUT_GUESTS, [GUEST])
+    node.learn(0, [GUEST])
     node.load(wanted=open_table)
     node.load(REFUSED)
     node.wait(10 * LOAD_SECONDS)
@@ -171,20 +171,23 @@ def test_only_a_guest_waits_for_the_table_that_limits_her(versions) -> None:
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_a_new_guest_whom_the_rules_do_not_limit_waits_for_newer_rules(versions, version: int) -> None:
+def test_a_member_reports_that_it_lists_addresses_only_once_that_table_is_loaded(versions, version: int) -> None:
     node = Node(versions, awaits_firewall=True)
     node.learn(version)
-    node.learn(version, [GUEST])
-    node.wait(LATE_RULES_SECONDS - 1)
-    node.load()
-    assert node.guests == set()
+    earlier_table = node.wanted
+    node.learn(version, awaits_guest=True)
+    node.load(wanted=earlier_table)
     node.wait(1)
+    assert not node.report.lists_addresses
     node.load()
-    assert node.guests == {GUEST}
+    node.wait(1)
+    assert node.report.lists_addresses
 
 
-def test_a_guest_from_before_a_restart_waits_for_no_newer_rules(versions) -> None:
-    node = Node(versions, awaits_firewall=False)
-    node.learn(0, [GUEST])
-    node.load()
-    assert node.guests == {GUEST}
+def test_new_tunnels_wait_for_the_table_that_leaves_out_an_invited_guest(versions) -> None:
+    node = Node(versions, awaits_firewall=True)
+    node.learn(0, awaits_guest=True)
+    node.load(REFUSED)
+    assert not node.has_tunnels
+    node.load(NO_NFT)
+    assert (node.codes, node.has_tunnels) == ([], True)

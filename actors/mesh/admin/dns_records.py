@@ -17,9 +17,9 @@ from actors.mesh.admin.service_signing import ServiceSigner
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import method_handles
 from actors.mesh.context import MeshContext
+from smeg.acl.effective_rules import effective_rules
 from smeg.acl.entities import Kind, known_entities
 from smeg.acl.services import read_service
-from smeg.acl.signed_rules import rules_of
 from smeg.acl.verdicts import Evaluator
 from smeg.commands import names as commands
 from smeg.dns.external_domains import endpoint_names
@@ -260,13 +260,13 @@ class DnsRecordCommands:
 
 
 def members_denied_access(context: MeshContext, server: dns_records.DnsServer) -> list[str]:
-    """The names of the members that the access rules block from a DNS server by UDP or TCP. Empty without rules."""
+    """The names of the members that the access rules block from a DNS server by UDP or TCP."""
     directory = context.directory
     facts = context.facts
     host = server.host
-    rules = rules_of(facts.settings.rules.setting)
+    rules = effective_rules(facts)
     address = facts.sites.address_of(host) if isinstance(host, SubnetHost) else directory.all_members()[host].address
-    if rules.text is None or address is None:
+    if rules.is_open or address is None:
         return []
 
     access = rules.access(known_entities(facts))

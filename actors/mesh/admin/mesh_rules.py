@@ -7,12 +7,15 @@ gossips which version it enforces in an annex. `SignedRules.until` is the end of
 
 from __future__ import annotations
 
+from functools import partial
+
 from actors.mesh.admin.setting_conflicts import signers
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import method_handles
 from actors.mesh.context import Behaviour, MeshContext
 from smeg import messages as m
 from smeg.acl.absent_hosts import with_absent_hosts
+from smeg.acl.effective_rules import proposed_access
 from smeg.acl.entities import known_entities
 from smeg.acl.guests import unsupported_lockout
 from smeg.acl.parser import read
@@ -108,7 +111,8 @@ class MeshRules(Behaviour):
         past_and_present_ids = map(node_id, self._directory.all_known_nodes())
         keep_bindings = arguments.get("keep_bindings", False)
         meshes = arguments.get("meshes", {})
-        checked = check_proposal(text, entities, meshes, current, past_and_present_ids, keep_bindings)
+        access_under = partial(proposed_access, inventory.facts)
+        checked = check_proposal(text, entities, meshes, current, past_and_present_ids, keep_bindings, access_under)
         if checked.mistakes:
             lines = [f"line {line}: {message}" for line, message in checked.mistakes[:MAX_ERRORS_SHOWN]]
             raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the current rules stay in force")

@@ -20,12 +20,9 @@ from smeg.cli import output
 from smeg.cli.access.rules_preview import (
     can_ask,
     check_rules,
-    confirm_guest_access,
-    confirm_guests_of,
     confirm_risks,
     offer_rollback,
     show_changes,
-    warn_of_guests,
     warn_of_lockout,
     warn_of_unable_members,
 )
@@ -55,6 +52,8 @@ from smeg.commands.rules import (
 )
 from smeg.edges.system.user_files import read_config_text
 from smeg.errors import LocalError
+from smeg.model.settings.owners import NAMED
+from smeg.util.notation import first_few
 from smeg.util.text_decoding import UNDECODED
 
 _EXAMPLE = """\
@@ -63,14 +62,14 @@ _EXAMPLE = """\
 # Without `to` or `ports`, a rule allows every destination or port.
 # `smeg-cli manual acls` has the full syntax.
 allow:
-  # This rule allows everything. Replace it with your own, such as those below.
+  # This rule allows everything to all but guests. Replace it with your own.
   - {from: all}
   # - {from: laptop, to: server, ports: ssh}
   # - {from: [laptop, phone], to: tag:web, ports: [80, 443, 53/udp]}
   # - {from: all, to: all, ports: icmp}  # ping
   # - {from: laptop, to: internet}  # through an exit node
 """
-NO_RULES = "the mesh has no rules; all traffic is allowed"
+NO_RULES = "the mesh has no rules; all traffic is allowed, except from guests"
 
 _trial_option = click.option(
     "--confirm", "trial", type=Duration(MAX_TRIAL_SECONDS), metavar="TIME",
@@ -83,8 +82,8 @@ _trial_option = click.option(
 def rules() -> None:
     """Manage the access rules (ACL) of a mesh.
 
-    Without rules, all traffic is allowed. With rules, everything that no rule allows is denied. For example, this file
-    allows only ssh between all machines:
+    Without rules, all traffic is allowed, except from guests. With rules, everything that no rule allows is denied. For
+    example, this file allows only ssh between all machines:
 
         allow: [{from: all, to: all, ports: 22}]
 
@@ -120,7 +119,6 @@ def diff(settings: CliSettings, mesh: str, file: str) -> int:
     result = check_rules(settings, mesh, _read_rules(file))
     settings.show(result, lambda _: _show_preview(file, result))
     warn_of_lockout(result)
-    warn_of_guests(result)
     warn_of_unable_members(result)
     return UNHEALTHY if result["mistakes"] else 0
 
@@ -130,7 +128,7 @@ def diff(settings: CliSettings, mesh: str, file: str) -> int:
 @click.argument("file", type=click.Path(allow_dash=True))
 @_trial_option
 @click.option("--replace", is_flag=True, help="Apply the rules even if another admin has changed the rules meanwhile.")
-@click.option("--yes", is_flag=True, help="Do not ask, even if machines lose access or guests gain it.")
+@click.option("--yes", is_flag=True, help="Do not ask, even if machines lose access.")
 @with_settings
 def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replace: bool, yes: bool) -> int:
     """Apply the rules in FILE to all members. Run this on an admin.
@@ -157,7 +155,6 @@ def _try_apply(
 
     if yes:
         warn_of_lockout(result)
-        warn_of_guests(result)
     else:
         is_interactive = sys.stdin.isatty() and file != "-"
         arguments = _confirmed(settings, arguments, result, is_interactive=is_interactive, always_ask=always_ask)
@@ -173,7 +170,6 @@ def _confirmed(
     confirm_risks(result, is_interactive)
     warn_of_lockout(result)
     may_ask = is_interactive and can_ask(settings)
-    has_asked_about_guests = confirm_guest_access(result, may_ask, yes=False)
 
     # Even with --json, a user at a terminal is saved from a lockout.
     is_at_terminal = is_interactive and sys.stderr.isatty()
@@ -183,7 +179,7 @@ def _confirmed(
         return request
 
     loses_access = any(not row["gained"] for row in result["changes"])
-    if loses_access or (always_ask and not has_asked_about_guests):
+    if loses_access or always_ask:
         output.confirm("Apply these rules?", abort=True)
     return request
 
@@ -278,7 +274,6 @@ def undo(settings: CliSettings, mesh: str, yes: bool = False) -> int:
     This ends a trial from `apply --confirm` at once. Otherwise it shows who would lose and gain access, and asks. A
     second `undo` restores the rules that the first has replaced.
     """
-    confirm_guests_of(settings, mesh, "undo", yes)
     try:
         result = settings.ask(RULES_UNDO({"mesh": mesh}))
     except LocalError as error:
@@ -297,7 +292,6 @@ def _apply_previous(settings: CliSettings, mesh: str, yes: bool) -> int:
     if request is None:
         if not yes:
             output.confirm("The mesh had no rules before. Allow all traffic again?", abort=True)
-        confirm_guests_of(settings, mesh, "remove", yes)
         result = settings.ask(RULES_REMOVE({"mesh": mesh}))
         return _await_and_show(settings, mesh, result, lambda *_: report("done", NO_RULES))
 
@@ -319,11 +313,10 @@ def _save(text: str) -> str:
 
 @rules.command()
 @mesh_argument
-@click.option("--yes", is_flag=True, help="Do not ask, even if guests gain access.")
+@click.option("--yes", is_flag=True, hidden=True, expose_value=False)
 @with_settings
-def remove(settings: CliSettings, mesh: str, yes: bool = False) -> None:
-    """Remove all rules, which allows all traffic again."""
-    confirm_guests_of(settings, mesh, "remove", yes)
+def remove(settings: CliSettings, mesh: str) -> None:
+    """Remove all rules, which allows all traffic again, except from guests."""
     show_done(settings, settings.ask(RULES_REMOVE({"mesh": mesh})), NO_RULES)
 
 
@@ -365,7 +358,7 @@ def _show_text(text: str | None) -> None:
 @mesh_argument
 @with_settings
 def status(settings: CliSettings, mesh: str) -> int:
-    """Show which members enforce the newest rules.
+    """Show which members enforce the newest rules, and the reach of each guest.
 
     The exit status is 3 if a member does not enforce the rules yet, or cannot enforce them.
     """
@@ -388,6 +381,7 @@ def _show_status(result: RulesInForce) -> None:
     if result["text"] is None:
         print_labelled("note", NO_RULES, "yellow")
         _show_conflict(result)
+        _show_guests(result)
         return
 
     rows = result["members"]
@@ -408,10 +402,20 @@ def _show_status(result: RulesInForce) -> None:
         print_labelled("hint", hint, "cyan")
     for spoofing_warning in result["unproven"]:
         print_labelled("note", spoofing_warning, "yellow")
+    _show_guests(result)
 
     lagging = [row for row in rows if row["state"] != "enforced"]
     if lagging:
         show_rows(lagging, {"NAME": "name", "STATE": "state", "VERSION": "version", "PROBLEM": "problem"}, ("PROBLEM",))
+
+
+def _show_guests(result: RulesInForce) -> None:
+    for owner, reach in result["reaches"].items():
+        print_labelled("note", f"the guest machines of {owner.removeprefix(NAMED)} reach {', '.join(reach)}", "cyan")
+    unconfirmed = [row["name"] for row in result["members"] if row["has_tunnels"] and not row["lists_addresses"]]
+    if result["limits_guests"] and unconfirmed:
+        note = f"these members have not confirmed that they leave guests out: {first_few(unconfirmed)}"
+        print_labelled("note", note, "yellow")
 
 
 def _show_conflict(result: RulesInForce) -> None:

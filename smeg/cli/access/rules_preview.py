@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from typing import Literal
 
 import click
 
@@ -12,9 +11,9 @@ from smeg.cli.output import coloured, sanitise
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.cli.wrapping import wrapped
-from smeg.commands.rules import RULES_CHECK, RULES_PREVIEW, CheckedRules, CheckRulesRequest, RulesChange
+from smeg.commands.rules import RULES_CHECK, CheckedRules, CheckRulesRequest, RulesChange
 from smeg.edges.system.processes import ssh_login
-from smeg.errors import LocalError, suppress_codes
+from smeg.errors import LocalError
 
 ROLLBACK_SECONDS = 60
 """The delay of the automatic rollback that `rules apply` offers if the rules would end the user's ssh session."""
@@ -86,38 +85,6 @@ def warn_of_unable_members(result: CheckedRules) -> None:
     for row in result["unable"]:
         effect = ", so it has no tunnels while the mesh has rules" if row["needs_nftables"] else ""
         report("warning", f"{row['name']} cannot enforce rules{effect}: {row['problem']}")
-
-
-def warn_of_guests(result: CheckedRules) -> None:
-    gains = result["guest_changes"]
-    for row in gains[:_MAX_CHANGES]:
-        report("warning", f"guests are not limited: {_sentence(row, 'gain')}")
-    if len(gains) > _MAX_CHANGES:
-        report("warning", f"that is {_MAX_CHANGES} of {len(gains)} gains of guests")
-    if gains:
-        report("hint", "rules with `from: non-guests` leave them out; see `smeg-cli manual acls`")
-
-
-def confirm_guest_access(result: CheckedRules, may_ask: bool, yes: bool) -> bool:
-    """Warn of what guests gain without being named, and ask. Returns whether it has asked. Raises `LocalError`."""
-    gains = result["guest_changes"]
-    needs_consent = bool(gains) and not yes
-    # Other meshes may have used the tag `guest` before it had a meaning, and their scripts must keep working.
-    if needs_consent and not may_ask and result.get("replaces_non_guests"):
-        message = f"guests would gain access: {_sentence(gains[0], 'gain')}"
-        raise LocalError("unconfirmed", message, "add --yes if that is intended")
-    warn_of_guests(result)
-    if needs_consent and may_ask:
-        output.confirm("Go on, although guests gain this access?", abort=True)
-        return True
-    return False
-
-
-def confirm_guests_of(settings: CliSettings, mesh: str, change: Literal["remove", "undo"], yes: bool) -> None:
-    """`confirm_guest_access` for the removal of the rules, or for the rollback of their trial."""
-    with suppress_codes("no-trial"):  # There is nothing to roll back.
-        result = settings.ask(RULES_PREVIEW({"mesh": mesh, "change": change}))
-        confirm_guest_access(result, can_ask(settings), yes)
 
 
 def can_ask(settings: CliSettings) -> bool:

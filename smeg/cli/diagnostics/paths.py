@@ -119,7 +119,8 @@ def show_allowed(result: Allowed) -> None:
     print_labelled(label, f"{pair}, {reason}", colour)
     for note in result["notes"]:
         print_labelled("note", note, "cyan")
-    if has_rules and not result.get("unserved"):
+    is_limited = has_rules or result["services"] != "everything"  # A guest is, even without rules.
+    if is_limited and not result.get("unserved"):
         print_labelled("note", f"{result['from']} reaches {result['services']} there", "cyan")
 
 

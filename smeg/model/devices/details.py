@@ -60,6 +60,9 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     """The admin's command that added or last renewed the device. None if no admin ran it, or before 1.9.0."""
     last_enabled: AdminAction | None = None
     """The admin's command that last enabled the device, with the same exceptions. A renewal keeps this."""
+    guest: bool = False
+    """Announces the tag `guest`, because a member may know the device before its tags. Only the peer signs this, so it
+    takes access away, and gives none."""
 
     def with_disabled(self, disabled: bool) -> DeviceDetails:
         key = self.spare_wireguard or self.withheld_spare

@@ -40,7 +40,7 @@ MAX_TAGS = 32
 """The limit for one member."""
 NONE: frozenset[str] = frozenset()
 GUEST = "guest"
-"""The tag of guests, which `non-guests` in the access rules leaves out."""
+"""The tag of guests, who reach only what is named for them."""
 
 
 def member_setting_name(node: NodeKey) -> str:
@@ -96,6 +96,14 @@ def _merge_for(state: MergedState, admission_id: bytes) -> MergedTags | None:
 def tags_of_device(peer: NodeKey, device: Device, settings: Mapping[str, MergedState]) -> frozenset[str]:
     """The tags of a device whose primary peer is `peer`."""
     return merged_device_tags(device, settings.get(device_setting_name(peer, device))).tags
+
+
+def awaits_guest_tag(peer: NodeKey, device: Device, settings: Mapping[str, MergedState]) -> bool:
+    """Whether a device was added as a guest, and its tags have not arrived."""
+    if device.details is None or not device.details.guest:
+        return False
+    state = settings.get(device_setting_name(peer, device))
+    return state is None or state.derive(_merge_for, device_admission_id(device)) is None
 
 
 def device_value(device: Device, state: MergedState, tags: frozenset[str]) -> bytes:

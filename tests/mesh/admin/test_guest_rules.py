@@ -1,48 +1,48 @@
-"""What the daemon says about guests in the rules."""
+"""When a mesh expects guests, and how its rules follow."""
 
 import pytest
 
-from actors.control.reports.status.notes import general_notes
-from smeg.messages import KeysWithoutBackup
-from smeg.model.routes.route_policy import RoutePolicy
-from tests.mesh.worlds import quick_mesh, refusal
+from smeg.acl.effective_rules import effective_rules
+from smeg.acl.entities import known_entities
+from smeg.model.settings.settings_in_force import SettingsInForce
+from smeg.util.replacing import replace
+from tests.mesh.worlds import quick_mesh
 
 pytestmark = pytest.mark.slow
-STAFF_ONLY = "allow: [{from: non-guests}]"
 
 
-def apply(world, text, **arguments):
-    world.hosts[0].ask("rules-apply", mesh="demo", text=text, **arguments)
-    world.run(2)
+def facts_of(host):
+    return host.dashboard.find("demo").facts
 
 
-def notes(view, host, code):
-    found = general_notes([view], host.key, KeysWithoutBackup(frozenset(), frozenset()), RoutePolicy())
-    return [each.message for each in found if each.code == code]
-
-
-def report(host):
-    return host.dashboard.rules("demo", host.runtime.wall())
-
-
-def test_only_an_admin_is_told_that_a_guest_has_access_without_being_named():
+def test_members_list_addresses_only_while_a_guest_is_invited_or_present():
     world = quick_mesh(1, 2)
-    admin, guest = world.hosts
+    admin, other = world.hosts
 
-    def noted(host=admin):
-        return notes(host.dashboard.find("demo"), host, "guests-unlimited")
+    def is_open_after(command, **arguments):
+        answer = admin.ask(command, mesh="demo", **arguments)
+        world.run(2)
+        return effective_rules(facts_of(other)).is_open, answer
 
-    assert not noted()
-    admin.ask("grant", mesh="demo", node=guest.name, tags=["guest"])
+    assert is_open_after("invite", tags=["web"])[0]
+    is_open, token = is_open_after("invite", tags=["guest"])
+    assert not is_open
+    assert is_open_after("cancel-token", token=token["id"])[0]
+    assert not is_open_after("grant", node=other.name, tags=["guest"])[0]
+    assert is_open_after("revoke", node=other.name, tags=["guest"])[0]
+
+
+def test_a_device_is_a_guest_before_its_tags_arrive_and_until_they_say_otherwise():
+    world = quick_mesh(1, 2)
+    admin, other = world.hosts
+    admin.ask("add-device", mesh="demo", name="phone", wireguard="A" * 42 + "E=", tags=["guest"])
     world.run(2)
-    assert noted() == [f"demo has no access rules, so its guests reach everything: {guest.name}"]
-    assert not noted(guest)
-    apply(world, "allow:\n- {from: non-guests}\n- {ports: icmp}")
-    assert noted()[0].startswith("line 3 ")
-    apply(world, "allow: [{from: [non-guests, tag:guest], ports: icmp}]")
-    assert not noted()
 
-    assert refusal(admin, "rules-undo").code == "no-trial"
-    assert {row["from"] for row in report(admin).preview_removal()["guest_changes"]} == {guest.name}
-    apply(world, STAFF_ONLY, trial=60)
-    assert {row["services"] for row in report(admin).preview_rollback()["changes"] if row["gained"]} == {"icmp"}
+    facts = facts_of(other)
+    untagged = replace(facts, settings=SettingsInForce(facts.mesh, {}, facts.settings.clock))
+    assert untagged.guests == facts.guests == set(facts.devices)
+    assert effective_rules(untagged).access(known_entities(untagged)).guests
+
+    admin.ask("revoke", mesh="demo", node="phone", tags=["guest"])
+    world.run(2)
+    assert not facts_of(other).guests

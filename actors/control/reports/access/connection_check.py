@@ -7,12 +7,13 @@ entity stands in for a tag or a network that nobody has yet. `Kind.OUTSIDE` is a
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from shlex import quote
 
+from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Entity, Kind, as_network, host_name_resolver
 from smeg.acl.parser import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.acl.rebinding import command_to_rebind
 from smeg.acl.services import EVERYTHING, Service, Services, format_services, intersection, read_service, union
-from smeg.acl.signed_rules import SignedRules
 from smeg.acl.users import with_owner_tags, with_user_names
 from smeg.acl.verdicts import Evaluator, Side, Verdict
 from smeg.commands.rules import AccessVerdict
@@ -23,6 +24,8 @@ from smeg.errors import LocalError
 from smeg.model.membership.annex_table import Annexes
 from smeg.model.membership.name_resolution import ambiguous_name_error, suggestion
 from smeg.model.membership.published_ports import published_ports
+from smeg.model.settings.owners import NAMED, owner_of
+from smeg.model.settings.reaches import ReachItem
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.dns_labels import label_or_text
 
@@ -32,7 +35,7 @@ class ConnectionCheck:
 
     def __init__(
         self,
-        signed: SignedRules,
+        rules: EffectiveRules,
         entities: Sequence[Entity],
         mesh: str,
         meshes: Mapping[str, str],
@@ -44,9 +47,9 @@ class ConnectionCheck:
         self._service_addresses = {each.name: each for each in service_addresses}
         self._annexes = annexes or {}
         self._expired = expired  # Ids of entities.
-        self._signed = signed
+        self._signed = rules.signed
         self._offline = offline
-        self._access = signed.access(entities)  # The rules, with their names resolved to entities.
+        self._access = rules.access(entities)  # The rules, with their names resolved to entities.
         self._mesh_name = meshes[mesh]
         self._other_meshes = {each: name for each, name in meshes.items() if each != mesh}
 
@@ -72,6 +75,10 @@ class ConnectionCheck:
         if reason := self._why_unserved(receiver.entity, services, port):
             return {**response, "allowed": False, "line": None, "rule": "", "reason": reason, "unserved": True}
 
+        if verdict.lacks_reach:
+            response["notes"].append(self._remedy_for_guest(sender.entity, receiver, destination_name, port))
+        elif self._signed.text is None and not verdict.allowed and not verdict.reason:
+            response["reason"] = f"{self._mesh_name} has guests, and no member but a guest has a route to there"
         published = self._published_services(receiver.entity)
         if published is not None:
             response["unpublished"] = not intersection(published, services)
@@ -79,6 +86,15 @@ class ConnectionCheck:
             note = f"{receiver.entity.name} uses userspace networking, and {port} is not among its published TCP ports"
             response["notes"].append(note)
         return response
+
+    def _remedy_for_guest(self, guest: Entity, receiver: Side, destination: str, port: str) -> str:
+        owner = owner_of(guest.tags)
+        if owner is None:
+            return f"{guest.name} has no owner, and so no reach; only a rule that names it can allow this"
+        if receiver.entity.kind is Kind.INTERNET:
+            destination = INTERNET
+        item = quote(str(ReachItem(destination, port=port)))
+        return f"`smeg-cli grant --owner {owner.id.removeprefix(NAMED)} --reach {item}` on an admin would allow it"
 
     def _why_unserved(self, destination: Entity, asked: Services, port: str) -> str:
         """Empty unless the destination is a service address, which has none of these TCP or UDP ports."""
@@ -104,7 +120,7 @@ class ConnectionCheck:
         unassigned = dict.fromkeys(each.entity.id for each in (sender, receiver) if evaluator.is_placeholder(each))
         rule = verdict.rule
         lines: list[str] = []
-        if rule is not None:
+        if rule is not None and not rule.is_default:
             all_lines = LINE_BREAK.split(self._signed.as_written or "")
             lines = all_lines[rule.line - 1 : rule.last]
         stale = [] if verdict.allowed else [self._stale_binding_note(each.entity) for each in (sender, receiver)]
@@ -112,7 +128,7 @@ class ConnectionCheck:
             "from": self._display_name(sender),
             "to": self._display_name(receiver),
             "allowed": verdict.allowed,
-            "line": rule.line if rule is not None and rule.line else None,
+            "line": rule.line if rule is not None and not rule.is_default else None,
             "rule": " ".join(map(str.strip, lines)),
             "services": format_services(verdict.reached),  # All that the source may use at the destination.
             "reason": verdict.reason,
@@ -151,7 +167,10 @@ class ConnectionCheck:
         inner_labels = [label_or_text(each) for each in labels[1:-1]]
         if as_network(text.strip()) is None and self._mesh_name in inner_labels:
             text = ".".join(labels[: 1 + inner_labels.index(self._mesh_name)])
-        return with_owner_tags(_canonical(text), self._signed.names)
+        name = with_owner_tags(_canonical(text), self._signed.names)
+        as_tag = name.replace("user:", f"tag:{NAMED}")
+        is_guest_owner = name.startswith("user:") and as_tag.removeprefix("tag:") in self._access.reaches
+        return as_tag if is_guest_owner else name
 
     def _find(self, evaluator: Evaluator, name: str, is_source: bool) -> Side:
         """The single source or destination that a name stands for. Raises `LocalError`."""

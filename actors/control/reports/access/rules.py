@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import cached_property, reduce
+from functools import cached_property, partial, reduce
 from operator import or_
 
 from actors.control.reports.access.connection_check import ConnectionCheck, find_hosts
@@ -18,7 +18,7 @@ from smeg.acl.absent_hosts import expired_hosts, with_absent_hosts
 from smeg.acl.access import Access, indexes
 from smeg.acl.differences import Change, differences, format_names
 from smeg.acl.editing import rules_from
-from smeg.acl.effective_rules import bridged_prefixes, effective_rules
+from smeg.acl.effective_rules import bridged_prefixes, effective_rules, proposed_access
 from smeg.acl.entities import Entity, Kind, known_entities
 from smeg.acl.guests import NON_GUESTS, unsupported_lockout
 from smeg.acl.lockout import Incoming, would_block
@@ -90,7 +90,7 @@ class RulesReport:
         original = winner.change if winner is not None and winner.change.at else current
         unproven: list[str] = []
         if signed.text is not None:
-            unproven += self._spoofing_warnings(effective_rules(facts, signed).access(entities))
+            unproven += self._spoofing_warnings(proposed_access(facts, signed, entities))
         return {
             "mesh": self._view.reference,
             "version": current.version if current is not None else 0,
@@ -180,7 +180,9 @@ class RulesReport:
         current = rules_of(self._current).with_bindings(options.get("bindings", {}))
         former = map(node_id, self._view.former_members.nodes())
         entities = with_absent_hosts(self._entities, self._view.inventory(self._wall), text, current)
-        checked = check_proposal(text, entities, self._meshes, current, former, options.get("keep_bindings", False))
+        keep_bindings = options.get("keep_bindings", False)
+        access_under = partial(proposed_access, self._view.facts)
+        checked = check_proposal(text, entities, self._meshes, current, former, keep_bindings, access_under)
         proposed = checked.signed
         if checked.mistakes:
             result = self._without_effect(proposed)
@@ -251,7 +253,7 @@ class RulesReport:
 
         members, expired = self._expired(*sources, *destinations)
         check = ConnectionCheck(
-            signed,
+            effective_rules(self._view.facts, signed),
             (*members, *self._entities),
             self._view.id,
             meshes,

@@ -11,9 +11,9 @@ from collections.abc import Collection, Iterator, Mapping
 
 from actors.control.reports.routes.withheld_offers import withheld_routes
 from actors.control.reports.shared.mesh_view import MeshView
+from smeg.acl.effective_rules import effective_rules
 from smeg.acl.entities import INTERNET_ENTITY, member_entity
 from smeg.acl.services import intersection, read_service
-from smeg.acl.signed_rules import rules_of
 from smeg.commands.exits import ExitList, ExitRow, WithheldExit
 from smeg.commands.node import ExitStatus
 from smeg.documents.addresses import node_id
@@ -25,6 +25,7 @@ from smeg.model.routes.advertisement_labels import advertised
 from smeg.model.routes.exit_chains import ExitChain, chain_of
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE, is_part_of_default
 from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.settings.owners import NAMED, owner_of
 from smeg.problems.exits import EXIT_FORBIDDEN
 
 Chains = Mapping[NodeKey, ExitChain]
@@ -69,8 +70,8 @@ def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) 
 def forbidden_exit_problem(view: MeshView, own: NodeKey, needs_dns: bool) -> Problem | None:
     """The problem if this node uses an exit node in a mesh whose rules deny it the internet, or DNS there."""
     facts = view.facts
-    rules = rules_of(view.facts.settings.rules.setting)
-    has_known_rules = rules.text is not None and not facts.settings.are_rules_lost
+    rules = effective_rules(facts)
+    has_known_rules = not rules.is_open and not facts.settings.are_rules_lost
     if not has_known_rules or own not in facts.members or not _exits_in_use(view):
         return None
 
@@ -86,6 +87,12 @@ def forbidden_exit_problem(view: MeshView, own: NodeKey, needs_dns: bool) -> Pro
     else:
         return None
 
+    owner = owner_of(facts.settings.tags_of(facts.members[own]))
+    if own in facts.guest_members and owner is not None:
+        message = f"this node is a guest in {view.name}, and its reach denies it {denied}"
+        reach = "internet:dns" if ports else "internet"
+        problem = EXIT_FORBIDDEN.problem(message, "guest", owner=owner.id.removeprefix(NAMED), reach=reach)
+        return view.with_admin_hint(problem)
     message = f"the access rules of {view.name} deny this node {denied}"
     rule = f"{{from: {view.display_name(own)}, to: internet{ports}}}"
     return view.with_admin_hint(EXIT_FORBIDDEN.problem(message, mesh=view.name, rule=rule))
