@@ -8,7 +8,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.errors import LocalError
 from smeg.model.settings.reaches import MAX_ITEMS
 from tests.access.company import Company
-from tests.mesh.admins_world import MESH
+from tests.mesh.admins_world import MESH, AdminsWorld
 
 pytestmark = pytest.mark.slow
 
@@ -83,10 +83,11 @@ def test_each_kind_of_destination_is_shown_as_revoke_takes_it(world):
 
 def test_another_mesh_is_bound_to_its_prefix(world):
     ann, _ = world.hosts
-    ann.do("grant-reach", owner="priya", reach=["mesh:lab"], meshes={"a" * 52: "lab"})
+    ann.ask("new-mesh", name="lab")
     world.run(2)
+    ann.does("grant", MESH, "--owner", "priya", "--reach", "mesh:lab")
     ((prefix,),) = (each.ids for each in items_on(ann))
-    assert ip_network(prefix) == overlay_prefix("a" * 52)
+    assert ip_network(prefix) == overlay_prefix(ann.dashboard.find("lab").id)
 
 
 def test_mistakes_change_nothing(world):
@@ -111,7 +112,7 @@ def test_of_two_admins_changes_additions_add_up_and_a_removal_wins(world):
     ann.does(*GRANT, "nas:http")
     nas.does(*REVOKE, "nas:ssh")
     nas.does(*GRANT, "nas:ssh,smb")
-    world.heal()
+    AdminsWorld.heal(world)
     assert reach_on(ann) == reach_on(nas) == ["nas:http", "nas:smb"]
     assert findings(ann)["reach-conflict"].endswith("nas:ssh for priya")
     ann.does(*REVOKE, "nas:ssh")
@@ -126,7 +127,7 @@ def test_a_renewed_device_stays_in_a_reach_unless_that_was_revoked_meanwhile(wor
     nas.does(*REVOKE, "printer:http")
     key = ann.new_key()
     ann.does("device", "renew", "printer", "--public-key", key)
-    world.heal()
+    AdminsWorld.heal(world)
     assert [(str(each), each.ids) for each in items_on(nas)] == [("printer:ipp", (key,))]
 
 
