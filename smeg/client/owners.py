@@ -24,6 +24,7 @@ from smeg.commands.rules import RULES
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.model.settings.owners import SIGNED_IN, WHO_IS_WHO, Owner, is_called
+from smeg.model.settings.tags import GUEST
 from smeg.util.dns_labels import label_or_text
 from smeg.util.replacing import replace
 
@@ -113,10 +114,11 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
     """End a person's reach, cancel her tokens, and then evict her machines, also one that has joined meanwhile."""
     failures = []
     ended_reach = []
-    if access.reach is not None:
+    held: list[OwnedMachine | OwnedToken] = [*access.machines, *access.tokens]
+    if access.reach is not None or any(GUEST in each["tags"] for each in held):
         try:
             ask(END_REACH({"mesh": mesh, "owner": access.id}))
-            ended_reach = access.reach["reach"]
+            ended_reach = access.reach["reach"] if access.reach else []
         except LocalError as error:
             failures.append(failure_row("the reach", error))
 

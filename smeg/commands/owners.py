@@ -106,6 +106,6 @@ REVOKE_REACH = Command(
     actor="mesh", effect="update", requires=("documents",),
 )  # fmt: skip
 END_REACH = Command(
-    "end-reach", OfOwner, ChangedReach, "Remove all destinations from the reach of a guest.",
+    "end-reach", OfOwner, ChangedReach, "Remove all of a guest's reach, also what is added concurrently.",
     actor="mesh", effect="update", requires=("documents",),
 )  # fmt: skip

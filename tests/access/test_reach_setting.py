@@ -131,6 +131,15 @@ def test_a_renewed_device_stays_in_a_reach_unless_that_was_revoked_meanwhile(wor
     assert [(str(each), each.ids) for each in items_on(nas)] == [("printer:ipp", (key,))]
 
 
+def test_the_eviction_of_a_guest_ends_a_reach_that_another_admin_grants_meanwhile(world):
+    ann, nas = world.hosts
+    world.cut_off(ann)
+    ann.does("evict-owner", "priya", "--yes")
+    nas.does(*GRANT, "all")
+    AdminsWorld.heal(world)
+    assert items_on(ann) == items_on(nas) == set()
+
+
 @pytest.mark.parametrize("commands", [["evict-owner priya"], ["evict phone", "evict-owner priya"], ["evict phone"]])
 def test_a_later_person_of_her_name_inherits_nothing(world, commands):
     ann, nas = world.hosts

@@ -43,6 +43,8 @@ TERMINAL = {
 CHANGE_NOTHING = {"check_configuration", "check_guest", "check_rules", "draft_rules", "ping"}
 """Operations that only show something, although their method is not GET."""
 ELSEWHERE = {
+    "grant --reach": "the operation grant_reach",
+    "revoke --reach": "the operation revoke_reach",
     "--json": "the API always answers JSON",
     "--format": "the API always answers JSON",
     "--socket": "an option of smeg-api",

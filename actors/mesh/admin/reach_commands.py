@@ -22,7 +22,7 @@ from smeg.commands.values import problem_row
 from smeg.crdt.inventory import DeviceEntry, Inventory
 from smeg.errors import LocalError
 from smeg.model.settings.owners import Owner, owner_tag
-from smeg.model.settings.reaches import as_texts
+from smeg.model.settings.reaches import as_texts, ending_value, setting_name
 from smeg.model.settings.tags import GUEST
 
 
@@ -47,7 +47,12 @@ def revoke_reach(context: MeshContext, arguments: ReachChange) -> Change[Changed
 
 @handles(END_REACH)
 def end_reach(context: MeshContext, arguments: OfOwner) -> Change[ChangedReach]:
-    return _sign(context, _owner(context, arguments), BoundReach(frozenset(), []))
+    """Signs even if the reach is empty, because another admin may be adding to it."""
+    owner = _owner(context, arguments)
+    state = context.directory.setting(setting_name(owner.id))
+    signed = context.setting_signer.sign_change(state, lambda _: ending_value(state))
+    response = ChangedReach(owner=owner.name, owner_id=owner.id, reach=[], warnings=[], changed=True)
+    return Change(documents=signed.documents, response=response)
 
 
 def _owner(context: MeshContext, arguments: OfOwner) -> Owner:

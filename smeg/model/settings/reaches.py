@@ -4,6 +4,8 @@ Admins sign one setting for each owner id. Its value has the format of tags, and
 concurrent changes a removal wins. An item is one *entry* of that set, `DESTINATION PORT -`. If its destination is bound
 to ids, it needs two: `DESTINATION PORT =` and `DESTINATION PORT = ID...`. Binding it to a new key leaves the first one
 alone, and so does not undo a concurrent removal.
+
+No item counts without the entry `~open`. Ending a reach removes that, and so wins over concurrently added items too.
 """
 
 from __future__ import annotations
@@ -22,6 +24,8 @@ MAX_ITEMS = 64
 _ALL_PORTS = "*"
 _UNBOUND = "-"
 _BOUND = "="
+_OPEN = "~open"
+"""It sorts last, so its tombstone is kept if not all fit."""
 
 
 class ReachItem(Struct, frozen=True, order=True):
@@ -83,7 +87,7 @@ def overruled(state: MergedState) -> frozenset[ReachItem]:
 
 def next_value(state: MergedState, items: Iterable[ReachItem]) -> bytes:
     """The value of a version that changes the reach to these items."""
-    entries = set()
+    entries = {_OPEN}
     for item in items:
         subject = f"{item.destination} {item.port or _ALL_PORTS}"
         if item.ids:
@@ -93,8 +97,17 @@ def next_value(state: MergedState, items: Iterable[ReachItem]) -> bytes:
     return state.derive(_merged_entries).next_value(frozenset(entries), admission_id=None)
 
 
+def ending_value(state: MergedState) -> bytes:
+    """The value of a version that ends the reach. It removes `_OPEN` anew, even if that is absent."""
+    merged = state.derive(_merged_entries)
+    revoked = {entry: writes for entry, writes in merged.revoked.items() if entry != _OPEN}
+    return MergedTags({**merged.granted, _OPEN: frozenset()}, revoked).next_value(frozenset(), admission_id=None)
+
+
 def items_in(entries: Collection[str]) -> frozenset[ReachItem]:
     """An entry that cannot be read gives nothing."""
+    if _OPEN not in entries:
+        return frozenset()
     found = set()
     for entry in entries:
         match entry.split(" "):

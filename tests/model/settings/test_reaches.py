@@ -54,7 +54,9 @@ class Admin:
     def sign(self, value: bytes) -> None:
         state, by = self.state, self.signer
         context = CausalContext(vector_of(state.versions))
-        for each in seal_setting(MESH.id, SETTING, state.highest_number + 1, value, by.admin, by.admin_seed, WALL, context):
+        for each in seal_setting(
+            MESH.id, SETTING, state.highest_number + 1, value, by.admin, by.admin_seed, WALL, context
+        ):
             self.documents[each.hash] = VERIFIER.read(each.raw)
 
     def toggle(self, item: ReachItem) -> None:
@@ -87,6 +89,23 @@ def test_an_item_is_in_force_if_all_of_its_latest_changes_grant_it(seed: int) ->
     assert {admin.reach for admin in admins} == {frozenset(admins[0].specified)}
 
 
+@pytest.mark.parametrize("before", ["nothing", "ended", "full"])
+def test_ending_a_reach_wins_over_a_concurrent_grant_but_not_over_a_later_one(before: str) -> None:
+    ending, granting = Admin(SIGNERS[0]), Admin(SIGNERS[1])
+    if before == "ended":
+        ending.sign(reaches.ending_value(ending.state))
+    elif before == "full":
+        ending.sign(reaches.next_value(ending.state, [ReachItem(f"z{each}", ("key",)) for each in range(MAX_ITEMS)]))
+    granting.learn_from(ending)
+
+    ending.sign(reaches.ending_value(ending.state))
+    granting.toggle(ITEMS[0])
+    granting.learn_from(ending)
+    assert not granting.reach
+    granting.toggle(ITEMS[1])
+    assert granting.reach == {ITEMS[1]}
+
+
 def test_the_largest_reach_fits_after_all_of_it_was_replaced() -> None:
     admin = Admin(MESH)
     for port in ("10000-20000/udp", "30000-40000/udp", "50000-60000/udp"):
@@ -99,5 +118,5 @@ def test_the_largest_reach_fits_after_all_of_it_was_replaced() -> None:
 @pytest.mark.parametrize("entry", ["", "all", "all *", "all * ?", "all * - more", "nas * =", "nas * = key"])
 def test_an_entry_that_cannot_be_read_gives_nothing(entry: str) -> None:
     admin = Admin(MESH)
-    admin.sign(write_tags([entry, "internet * -"], admission_id=None))
+    admin.sign(write_tags([entry, "internet * -", "~open"], admission_id=None))
     assert admin.reach == {ReachItem("internet")}
