@@ -25,7 +25,7 @@ Diagnostics = list[tuple[int, str]]
 class NameLookup:
     """The result of resolving the names in one file against the `entities`: a mesh's members, devices and subnets.
     `meshes` maps mesh ids to names. `current` has the ids in the current rules, and `former` those of past members.
-    With `keep_bindings`, each name in `current` keeps its ids, whoever has that name now."""
+    """
 
     def __init__(
         self,
@@ -34,7 +34,6 @@ class NameLookup:
         meshes: Mapping[str, str],
         current: Names,
         former: Iterable[str],
-        keep_bindings: bool = False,
     ) -> None:
         self.ids: dict[str, tuple[str, ...]] = {}
         self.mistakes: Diagnostics = []
@@ -61,8 +60,6 @@ class NameLookup:
                 continue
             if name == NON_GUESTS and name not in current:
                 self._warn_of_namesake(line)
-            elif keep_bindings and current.get(name) and not name.startswith("user:"):
-                self.ids[name] = tuple(current[name])
             elif name.startswith("mesh:"):
                 self._look_up_mesh(name, line, meshes, current.get(name, ()))
             elif not name.startswith(PREFIXES):

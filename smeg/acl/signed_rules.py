@@ -172,12 +172,11 @@ def check_proposal(
     meshes: Mapping[str, str],
     current: SignedRules,
     former: Iterable[str] = (),
-    keep_bindings: bool = False,
     access_under: AccessUnder = SignedRules.access,
 ) -> CheckedRules:
     """Run `check` on a user's text, and enforce the size limits. Raises `LocalError`."""
     _check_length(text)
-    checked = check(text, entities, meshes, current, former, keep_bindings, access_under)
+    checked = check(text, entities, meshes, current, former, access_under)
     _check_length(checked.signed.text or "")  # The tags of owners are longer than their names.
     if not checked.mistakes:
         pack(checked.signed, longest=MAX_VALUE_BYTES - _HEADROOM)  # Raises if the value is too long.
@@ -196,23 +195,21 @@ def check(
     meshes: Mapping[str, str],
     current: SignedRules = NO_RULES,
     former: Iterable[str] = (),
-    keep_bindings: bool = False,
     access_under: AccessUnder = SignedRules.access,
 ) -> CheckedRules:
     """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names. `former` are ids of
-    nodes that may no longer be among the entities. With `keep_bindings`, no name in `current` gets other ids.
-    `access_under` gives the access that the file's tests are about."""
+    nodes that may no longer be among the entities. `access_under` resolves the rules for the file's tests."""
     if misleading := list(misleading_characters(text)):
         return CheckedRules(SignedRules(text), misleading)
     parsed = read(text)
     if parsed.mistakes and detect_foreign_file(text):  # It is no rules file at all.
         return CheckedRules(SignedRules(text), parsed.mistakes)
 
-    users = UserLookup(parsed.rules, entities, current.names, keep_bindings)
+    users = UserLookup(parsed.rules, entities, current.names)
     if users.ids and not parsed.mistakes:
         text = with_owner_tags(text, users.ids)
         parsed = read(text)
-    lookup = NameLookup(parsed.rules, entities, meshes, current.names, former, keep_bindings)
+    lookup = NameLookup(parsed.rules, entities, meshes, current.names, former)
     signed = SignedRules(text, lookup.ids | users.ids)
     mistakes = sorted({*parsed.mistakes, *parsed.signing_errors, *lookup.mistakes, *users.mistakes})
     if mistakes:

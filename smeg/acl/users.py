@@ -23,10 +23,9 @@ _WORD = re.compile(r"(?<![\w-])(user:|tag:)([\w-]+)", re.IGNORECASE)
 
 
 class UserLookup:
-    """Binds each `user:NAME` in new rules to an owner's id. `current` has the bindings of the rules in force. With
-    `keep_bindings`, none of these changes."""
+    """Binds each `user:NAME` in new rules to an owner's id. `current` has the bindings of the rules in force."""
 
-    def __init__(self, rules: Rules, entities: Sequence[Entity], current: Names, keep_bindings: bool = False) -> None:
+    def __init__(self, rules: Rules, entities: Sequence[Entity], current: Names) -> None:
         self.ids: dict[str, tuple[str, ...]] = {}
         self.mistakes: Diagnostics = []
         self.rebound: list[str] = []
@@ -35,11 +34,7 @@ class UserLookup:
 
         known = _owner_ids_by_name(entities)
         for name, line in rules.lines.items():
-            if not name.startswith(PREFIX):
-                continue
-            if keep_bindings and current.get(name):
-                self.ids[name] = tuple(current[name])
-            else:
+            if name.startswith(PREFIX):
                 self._look_up(name, line, known[name], set(current.get(name, ())))
 
     def _look_up(self, name: str, line: int, known: set[str], current: set[str]) -> None:

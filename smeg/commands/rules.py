@@ -95,8 +95,6 @@ class OpenConnection(TypedDict):
 
 
 class BindingOptions(TypedDict):
-    keep_bindings: NotRequired[bool]
-    """Let each name in the current rules keep its machine or person, even if that has left or another has the name."""
     bindings: NotRequired[dict[str, str]]
     """The ids for names that the current rules do not use, from the answer of `previous-rules`."""
 

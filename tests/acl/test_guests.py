@@ -112,11 +112,3 @@ def test_a_renamed_machine_keeps_its_name_in_the_rules_until_another_takes_it():
     assert checked.warnings == [(1, "bo: is now called storage; these rules still mean that machine")]
     assert check(text, (*renamed, replace(CY, name="bo")), {}, current).rebound == ("bo",)
     assert "is no member" in check(text, (ADA, EXIT), {}, current).mistakes[0][1]
-
-
-def test_kept_bindings_survive_an_eviction_and_a_namesake():
-    text = "allow: [{from: [ada, user:al], to: bo}]"
-    current = signed(text, (*ENTITIES, member("a1", 20, "sso--aaaa", "sso-name--al")))
-    now = (replace(CY, name="bo"), member("a2", 21, "sso--bbbb", "sso-name--al"), EXIT)
-    checked = check(text, now, {}, current, keep_bindings=True)
-    assert (checked.signed.names, checked.mistakes, checked.rebound) == (current.names, [], ())

@@ -109,10 +109,9 @@ class MeshRules(Behaviour):
         inventory = self._directory.inventory.at(self._wall())
         entities = with_absent_hosts(known_entities(inventory.facts), inventory, text, current)
         past_and_present_ids = map(node_id, self._directory.all_known_nodes())
-        keep_bindings = arguments.get("keep_bindings", False)
         meshes = arguments.get("meshes", {})
         access_under = partial(proposed_access, inventory.facts)
-        checked = check_proposal(text, entities, meshes, current, past_and_present_ids, keep_bindings, access_under)
+        checked = check_proposal(text, entities, meshes, current, past_and_present_ids, access_under)
         if checked.mistakes:
             lines = [f"line {line}: {message}" for line, message in checked.mistakes[:MAX_ERRORS_SHOWN]]
             raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the current rules stay in force")

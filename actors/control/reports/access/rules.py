@@ -180,9 +180,8 @@ class RulesReport:
         current = rules_of(self._current).with_bindings(options.get("bindings", {}))
         former = map(node_id, self._view.former_members.nodes())
         entities = with_absent_hosts(self._entities, self._view.inventory(self._wall), text, current)
-        keep_bindings = options.get("keep_bindings", False)
         access_under = partial(proposed_access, self._view.facts)
-        checked = check_proposal(text, entities, self._meshes, current, former, keep_bindings, access_under)
+        checked = check_proposal(text, entities, self._meshes, current, former, access_under)
         proposed = checked.signed
         if checked.mistakes:
             result = self._without_effect(proposed)
