@@ -64,8 +64,10 @@ def _chain(access: Access, addresses_of: Callable[[Bitmap], Destinations], index
     unrestricted |= always_allowed
 
     services: dict[Service, Destinations] = {}
+    is_guest = bool(access.guests & (1 << index))
     for service, granted in sorted(by_service.items()):
-        destinations = addresses_of(granted & ~unrestricted)
+        # Guests differ in `unrestricted`, so subtracting it would give each of them her own copy of a large set.
+        destinations = addresses_of(granted if is_guest else granted & ~unrestricted)
         if destinations:
             services[service] = destinations
 
