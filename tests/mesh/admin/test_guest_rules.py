@@ -29,7 +29,7 @@ def test_members_list_addresses_only_while_a_guest_is_invited_or_present():
     assert not is_open
     assert is_open_after("cancel-token", token=token["id"])[0]
     assert not is_open_after("grant", node=other.name, tags=["guest"])[0]
-    assert is_open_after("revoke", node=other.name, tags=["guest"])[0]
+    assert is_open_after("grant", revoke=True, node=other.name, tags=["guest"])[0]
 
 
 def test_a_device_is_a_guest_before_its_tags_arrive_and_until_they_say_otherwise():
@@ -43,6 +43,6 @@ def test_a_device_is_a_guest_before_its_tags_arrive_and_until_they_say_otherwise
     assert untagged.guests == facts.guests == set(facts.devices)
     assert effective_rules(untagged).access(known_entities(untagged)).guests
 
-    admin.ask("revoke", mesh="demo", node="phone", tags=["guest"])
+    admin.ask("grant", mesh="demo", revoke=True, node="phone", tags=["guest"])
     world.run(2)
     assert not facts_of(other).guests
