@@ -23,7 +23,6 @@ from smeg.model.devices import device_list, evictions
 from smeg.model.devices.device_list import Listing
 from smeg.model.devices.numbers import device_addresses
 from smeg.model.membership.annex_table import Annexes, AnnexTable, annexes_with_label
-from smeg.model.membership.guest_members import GuestMembers
 from smeg.model.membership.members import Members
 from smeg.model.membership.precedence import Tenure, tenure_of
 from smeg.model.routes.shares import (
@@ -36,6 +35,7 @@ from smeg.model.routes.shares import (
 )
 from smeg.model.routes.sites import Sites
 from smeg.model.settings.dns_records import SubnetHost
+from smeg.model.settings.guest_members import GuestMembers
 from smeg.model.settings.merged_state import NO_CLOCK
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.model.settings.tags import GUEST, awaits_guest_tag, tags_of_device
