@@ -9,9 +9,9 @@ from fastapi import APIRouter
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.client.guests import check_newcomer
-from smeg.client.owners import RuleLine, access_of, rules_naming
+from smeg.client.owners import NamingLine, RuleLine, access_of, rules_naming
 from smeg.commands.declaration import Http
-from smeg.commands.invitations import Destinations, Tags
+from smeg.commands.invitations import Destinations, NewcomerOptions, Tags
 from smeg.commands.rules import RULES, RulesChange
 from smeg.commands.values import Constraints, InMesh, NodeName, ProblemRow
 
@@ -51,7 +51,9 @@ class GuestPlan(TypedDict):
 @operation(router, Http("POST /meshes/{mesh}/guests/check"))
 def check_guest(daemon: Daemon, arguments: GuestRequest) -> GuestPlan:
     """Validate the `reach` of an invitation or a device. Nothing is changed."""
-    warnings = check_newcomer(daemon.ask, {**arguments})["warnings"]
+    request = NewcomerOptions(mesh=arguments["mesh"], owner=arguments["owner"], reach=arguments["reach"])
+    request["tags"] = arguments.get("tags", [])
+    warnings = check_newcomer(daemon.ask, request)["warnings"]
     rules = daemon.ask(RULES({"mesh": arguments["mesh"]}))
     text = rules["text"] or ""
     return GuestPlan(warnings=warnings, text=text, version=rules["version"], wide_lines=[], losses=[], bridged=[])
@@ -75,7 +77,7 @@ class OwnerRulesRequest(InMesh):
 
 
 class OwnerRules(TypedDict):
-    rules: list[RuleLine]
+    rules: list[NamingLine]
 
 
 @operation(router, Http("GET /meshes/{mesh}/owners/{owner}/rules"))

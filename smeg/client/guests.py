@@ -16,7 +16,7 @@ def check_newcomer(ask: Ask, request: NewcomerOptions) -> CheckedNewcomer:
     """The checks of `invite` and `device add`. This changes nothing. Raises `LocalError`."""
     if not request.get("owner") and "reach" not in request:
         return CheckedNewcomer(subnets=[], uses_exit=False, warnings=[])
-    checked = ask(CHECK_NEWCOMER({**request}))
+    checked = ask(CHECK_NEWCOMER({**request, "meshes": {}}))
     if "reach" in request:
         _check_keeps_tunnels(ask, request["mesh"])
     return checked

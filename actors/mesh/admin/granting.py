@@ -13,9 +13,8 @@ from collections.abc import Iterator
 from ipaddress import IPv6Network
 from math import inf
 
-from actors.mesh.admin import restricting
+from actors.mesh import restricting
 from actors.mesh.admin.certificate_renewal import CertificateRenewer
-from actors.mesh.admin.guest_reach import end_stale_reach
 from actors.mesh.admin.implied_cancellations import Withdrawal, sign_cancellations, tokens_undoing
 from actors.mesh.admin.name_handovers import name_handovers
 from actors.mesh.changes import Change
@@ -23,6 +22,7 @@ from actors.mesh.command_handlers import method_handles
 from actors.mesh.context import MeshContext
 from actors.mesh.devices.device_identity import change_tags
 from actors.mesh.devices.lost_devices import devices_of
+from actors.mesh.guest_reach import end_stale_reach
 from actors.mesh.lookup import FoundDevice, as_known_node, as_member, find_node_or_device, resolved_tags
 from actors.mesh.member_versions import require_upgraded_members
 from smeg.commands.admins import GRANT, GrantRequest, NodePermissions

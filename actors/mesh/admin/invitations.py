@@ -13,13 +13,13 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 
-from actors.mesh.admin.newcomers import end_replaced_reach, plan_member
-from actors.mesh.admin.restricting import end_warnings
 from actors.mesh.admin.retiring_tokens import exempt_new_token
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import Behaviour, MeshContext
 from actors.mesh.directory import MemberDirectory
+from actors.mesh.newcomers import end_replaced_reach, plan_member
+from actors.mesh.restricting import end_warnings
 from smeg import messages as m
 from smeg.commands import invitations as commands
 from smeg.commands.invitations import CancelledToken, NewToken, TokenRow, Tokens

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from actors.mesh.admin.guest_reach import current_reach, sign_items, widened
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import MeshContext
+from actors.mesh.guest_reach import current_reach, sign_items, widened
 from smeg.acl.entities import known_entities
 from smeg.acl.reach import read_reach
 from smeg.acl.reach_binding import BoundReach, without_items

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from ipaddress import IPv4Network
 
-from actors.mesh.admin import restricting
+from actors.mesh import restricting
 from actors.mesh.admin.certificate_renewal import CertificateRenewer
 from actors.mesh.admin.granting import changed_grant
 from actors.mesh.changes import Change

@@ -16,7 +16,13 @@ from actors.mesh.command_handlers import method_handles
 from actors.mesh.context import MeshContext
 from actors.mesh.devices.better_peer import better_peer
 from actors.mesh.devices.device_files import check_takes_no_name, prepare_config, with_config_file
-from actors.mesh.devices.device_identity import admin_action, sign_new_device, with_address, with_verified_key
+from actors.mesh.devices.device_identity import (
+    admin_action,
+    plan_device,
+    sign_new_device,
+    with_address,
+    with_verified_key,
+)
 from actors.mesh.devices.device_renewal import carry_over, inherit_details
 from actors.mesh.devices.served_devices import ServedDevices
 from actors.mesh.devices.spare_peers import describe_spare_peer, with_spare_peer
@@ -32,6 +38,7 @@ from smeg.model.devices import device_list
 from smeg.model.devices.details import AdminAction, DeviceDetails
 from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, NEVER, Device, spare_peer_of, still_valid
 from smeg.model.devices.numbers import address_in_file
+from smeg.model.settings.tags import GUEST
 from smeg.problems.clock_check import check_clock, utc_text
 from smeg.util.core import Message
 from smeg.util.dns_labels import LABEL as DNS_LABEL
@@ -126,7 +133,7 @@ class DeviceCommands:
     @method_handles(commands.ADD_DEVICE)
     def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
         others, added = self._new_device(arguments, self._expiry(arguments, default=NEVER))
-        details = self._details(added, arguments)
+        details = replace(self._details(added, arguments), guest=self._is_for_guest(arguments))
         added = replace(added, details=with_address(self._context, details, added.is_listed))
         if arguments.get("remote"):  # That admin signs the tags itself.
             return self._save_new(others, added)
@@ -158,9 +165,16 @@ class DeviceCommands:
             raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
 
         new = replace(new, is_listed=new.is_listed and old.is_listed)  # The IPv4 address that it keeps depends on this.
-        new = replace(new, details=inherit_details(context, self._details(new, arguments, old), old))
+        was_guest = overlay_address(context.mesh, old.wireguard) in context.facts.guests
+        details = replace(self._details(new, arguments, old), guest=was_guest or GUEST in arguments.get("tags", ()))
+        new = replace(new, details=inherit_details(context, details, old))
         documents = () if arguments.get("remote") else carry_over(context, old, new, resolved_tags(context, arguments))
         return self._save_new(others, new, documents)
+
+    def _is_for_guest(self, arguments: AddDeviceRequest) -> bool:
+        if arguments.get("remote"):  # That admin has decided it.
+            return GUEST in arguments.get("tags", ())
+        return plan_device(self._context, arguments).is_guest
 
     def _expiry(self, arguments: AddDeviceRequest, default: int) -> int:
         lifetime = arguments.get("expires")

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from actors.mesh.admin.newcomers import Newcomer, end_replaced_reach, plan_newcomer
-from actors.mesh.admin.restricting import end_warnings, sign_restriction
 from actors.mesh.context import MeshContext
+from actors.mesh.newcomers import Newcomer, end_replaced_reach, plan_newcomer
+from actors.mesh.restricting import end_warnings, sign_restriction
 from smeg.commands.devices import AddDeviceRequest, DeviceAccess, EnableDeviceRequest
 from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from ipaddress import IPv6Network
 
-from actors.mesh.admin.guest_reach import rebound_reaches, sign_items
 from actors.mesh.context import MeshContext
 from actors.mesh.devices.device_identity import change_tags, with_address
+from actors.mesh.guest_reach import rebound_reaches, sign_items
 from smeg.acl.signed_rules import SignedRules, pack, rules_of
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey, wireguard_text

@@ -79,10 +79,13 @@ class RemoteCommands(Behaviour):
         peer = self._usable_peer(request.arguments["node"])
         arguments = validate_arguments(command, request.arguments["arguments"])
         resolved_tags(context, arguments)  # Refuse invalid tags before the peer changes anything.
+        for_peer = arguments
         if command is commands.ADD_DEVICE:
-            plan_device(context, cast("commands.AddDeviceRequest", arguments))
+            planned = plan_device(context, cast("commands.AddDeviceRequest", arguments))
+            if planned.is_guest:  # The peer announces that, also if the tag is only inherited.
+                for_peer = {**arguments, "tags": [GUEST]}
         renewed = self._renewed(peer.key, arguments) if command is commands.RENEW_DEVICE else None
-        body = control_protocol.encode_request(control_protocol.Command(command.name, arguments))
+        body = control_protocol.encode_request(control_protocol.Command(command.name, for_peer))
         if len(body) > MAX_BODY:
             raise LocalError("request-too-big", "the request is too large to send", "shorten its arguments")
 

@@ -45,8 +45,8 @@ from smeg.util.notation import duration_text
               help="How many nodes can join with the token.")  # fmt: skip
 @click.option("--expires", type=Duration(ADMIN_CERTIFICATE_LIFETIME), default=f"{TOKEN_HOURS}h", show_default=True,
               help="How long the token is valid, such as 10m or 7d.")  # fmt: skip
-@click.option("--role", type=one_of(["peer", "client"]),
-              help="Peers (the default) accept connections and relay for others. A client never does.")  # fmt: skip
+@click.option("--role", type=one_of(["peer", "client"]), default="peer", show_default=True,
+              help="Peers accept connections and relay for others. With client, the new node never does.")  # fmt: skip
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A subnet that the new node may share or advertise; can be repeated.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="Allow the new node to be an exit node.")
@@ -68,7 +68,7 @@ def invite(
     qr: bool,
     uses: int,
     expires: int,
-    role: RoleName | None,
+    role: RoleName,
     prefixes: tuple[str, ...],
     exit_: bool,
     tags: tuple[str, ...],
@@ -94,7 +94,7 @@ def invite(
         raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
 
     admission = AdmissionArguments(mesh=mesh, prefixes=list(prefixes), exit=exit_, tags=list(tags), owner=owner)
-    if role:
+    if _is_given("role"):  # A guest's default is another.
         admission["role"] = role
     if ephemeral:
         admission["ephemeral"] = True

@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from actors.mesh.admin.guest_reach import check_reach, current_reach, end_stale_reach
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import MeshContext
+from actors.mesh.guest_reach import check_reach, current_reach, end_stale_reach
 from actors.mesh.lookup import resolved_tags
 from actors.mesh.member_versions import require_upgraded_members
 from smeg.acl.parser import INTERNET
