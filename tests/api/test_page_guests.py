@@ -69,25 +69,16 @@ def test_guests_reach_what_was_chosen_and_nobody_else_loses_access(world, office
         dialog.get_by_label("Access lasts").select_option("7 days")
         dialog.get_by_label("May reach").select_option("Whatever the access rules allow")
         press(page, "Invite")
-        dialog.get_by_text("The mesh has no access rules").wait_for()
-        press(page, "Close")
-
-        begin("tom")
-        dialog.get_by_label("Access lasts").select_option("7 days")
-        dialog.get_by_label("May reach").select_option("Whatever the access rules allow")
+        dialog.get_by_role("alert").get_by_text("set 'May reach'").wait_for()
         press(page, "Add a phone instead")
         press(page, "Add")
-        dialog.get_by_text("to limit a guest, set 'May reach'").wait_for()
-        press(page, "Close")
-        server.cli_in_process("device", "remove", "tom-phone")
+        dialog.get_by_role("alert").get_by_text("set 'May reach'").wait_for()
+        press(page, "Cancel")
 
         begin("Priya Nair")
         dialog.get_by_text("this person is called priya-nair").wait_for()
         dialog.get_by_label("Access lasts").select_option("30 days")
         choose_reach("nas", WEB)
-        press(page, "Invite")
-        dialog.get_by_label("Accept that").check()
-        assert rules() is None, "nothing changes before the answer"
         held = []
         page.route("**/invites", lambda route: held.append(route), times=1)
         press(page, "Invite")
@@ -97,16 +88,15 @@ def test_guests_reach_what_was_chosen_and_nobody_else_loses_access(world, office
         priya = office.add_node("priya", take("Token"))
         wait_for("she knows the exit node", lambda: priya.call("exits")["exits"] != [], 20)
         priya.cli_in_process("--timeout", "1s", "exit", "use", check=False)
-        assert priya.call("status")["exit"]
-        expect_new("priya", {"nas", "bench"})
+        wait_for("she uses the exit node", lambda: bool(priya.call("status")["exit"]), 20)
+        expect_new("priya", {"nas"})
         check_access()
+        assert rules() is None
 
         page.get_by_role("button", name="priya-nair", exact=True).click()
         dialog.get_by_role("row", name="priya").get_by_text("online").wait_for()
         press(page, "Close")
 
-        # This line would let the second guest in, and it lets the first one in until then.
-        server.call("rules-apply", mesh="home", text=f"{rules()}  - {{from: all, to: staff}}\n")
         begin("omar")
         choose_reach(SUBNET, "All traffic")
         press(page, "Add another destination")
@@ -114,31 +104,25 @@ def test_guests_reach_what_was_chosen_and_nobody_else_loses_access(world, office
         dialog.get_by_label("Port numbers").last.fill("8000")
         press(page, "Add a phone instead")
         press(page, "Add")
-        dialog.get_by_text("{from: all, to: staff}").wait_for()
-        dialog.get_by_label("Allow this only to non-guests").check()
-        dialog.get_by_label("Accept that").check()
-        press(page, "Add")
         omar = Phone(world, "omar", 8)
         omar.up(take("Configuration"))
         devices = server.call("list-devices", mesh="home")["devices"]
         office.watch(omar.host, next(row["address"] for row in devices if row["name"] == "omar-phone"))
-        expect_new("omar", {"printer", "nas:8000", "bench"})
+        expect_new("omar", {"printer", "nas:8000"})
         check_access()
 
-        before = rules()
         begin("dana")
         dialog.get_by_label("May reach").select_option("Whatever the access rules allow")
         press(page, "Invite")
         office.add_node("desk", take("Token"))
-        assert rules() == before
         expect_new("desk", {*expected, "nas:8000", "printer"})
         check_access()
 
         page.get_by_role("row", name="priya-nair").get_by_role("button", name="Remove…").click()
-        dialog.get_by_text("from: user:priya-nair").wait_for()
+        dialog.get_by_text("End the reach: nas").wait_for()
         dialog.get_by_label("Type priya-nair").fill("priya-nair")
         press(page, "Remove")
-        dialog.get_by_text("priya-nair was removed").wait_for()
+        page.get_by_text("priya-nair was removed").first.wait_for()
         expected["priya"] = set()
         for reached in expected.values():
             reached.discard("priya")

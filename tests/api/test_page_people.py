@@ -109,6 +109,7 @@ def test_a_contractors_access_follows_each_dialog(world, home, chromium, tmp_pat
         open_tab(page, "People")
         press(page, "Remove…")
         dialog.get_by_text("Evict the device carol-phone").wait_for()
+        dialog.get_by_text("remove that whole rule").wait_for()
         dialog.get_by_label("Reason").fill(MARKUP)
         dialog.get_by_label("Type carol").fill("carol")
         press(page, "Remove")
@@ -122,6 +123,7 @@ def test_a_contractors_access_follows_each_dialog(world, home, chromium, tmp_pat
 
 
 def test_a_new_person_needs_a_name_and_a_phone_keeps_what_was_entered(home, chromium, tmp_path):
+    home.server.call("rules-apply", mesh="home", text="allow: [{from: server}]")
     with browser_on(home.server.host, chromium, tmp_path) as browser:
         page = open_in(browser.new_context(), f"http://localhost:51880/#token={home.api_token}")
         dialog = page.locator("dialog")

@@ -36,7 +36,7 @@ def test_the_form_adds_rules_and_keeps_the_text(browser, tmp_path):
             open_rules(page)
             # Non-guests keep their access, and a member that is called `all` does not stand for everybody.
             add_rule(page, node, "ada", "22, 8000 - 8100")
-            page.get_by_text("keeps the access of all machines without the tag").wait_for()
+            page.get_by_text("keeps the access that all machines have without rules").wait_for()
             rules = [line for line in rules_text(page).input_value().splitlines() if line.startswith("  -")]
             assert rules == ["  - {from: non-guests}", f"  - {{from: {node}, to: ada, ports: [22, 8000-8100]}}"]
 
@@ -54,13 +54,12 @@ def test_the_form_adds_rules_and_keeps_the_text(browser, tmp_path):
             assert ada.ask("rules", mesh="home")["text"] == f"{mine}{added}# version: 1\n"
 
 
-def test_it_asks_before_a_guest_gains_access_and_undoes_changes(browser, tmp_path):
+def test_it_asks_before_a_machine_loses_access_and_undoes_changes(browser, tmp_path):
     with daemon_factory() as make:
         ada, nas, priya = (make(tmp_path / name) for name in ("ada", "nas", "priya"))
         for daemon in (ada, nas, priya):
             daemon.start()
         form_mesh("home", ada, nas, priya)
-        ada.does("grant", "priya", "--tag", "guest")
 
         def reaches_ada(source):
             return ada.ask("why", source=source, destination="ada", port="80")["allowed"]
@@ -68,6 +67,7 @@ def test_it_asks_before_a_guest_gains_access_and_undoes_changes(browser, tmp_pat
         with api_service(ada.socket) as api, opened(browser, api, refused=[409]) as page:
             dialog = page.get_by_role("dialog")
             open_rules(page)
+            rules_text(page).fill("allow:\n  - {from: [ada, nas]}\n")
             add_rule(page, "priya", "nas", "22")
             page.get_by_text("What would change").wait_for()
             # A preview is no confirmation.
@@ -82,7 +82,7 @@ def test_it_asks_before_a_guest_gains_access_and_undoes_changes(browser, tmp_pat
             assert not reaches_ada("priya")
 
             press(page, "Remove all rules")
-            dialog.get_by_text("Guests would gain access").wait_for()
+            dialog.get_by_text("priya will gain").first.wait_for()
             press(page, "Cancel")
             confirm(page, "Undo", "The mesh had no rules before")
             page.get_by_text("No rules. All traffic").wait_for()
@@ -94,13 +94,16 @@ def test_it_asks_before_a_guest_gains_access_and_undoes_changes(browser, tmp_pat
             page.get_by_text("Version 3 by ada").wait_for()
             assert not reaches_ada("priya")
 
+            # `all` gives a guest nothing.
+            ada.does("grant", "priya", "--tag", "guest")
             add_rule(page, "all", "ada", "80")
-            page.get_by_text("Guests would gain access").wait_for()
-            confirm(page, "Apply", "Guests would gain access")
+            page.get_by_text("Nobody gains or loses access").wait_for()
+            press(page, "Apply")
             page.get_by_text("Version 4 by ada").wait_for()
+            assert not reaches_ada("priya")
 
             ada.does("rules", "apply", "-", "--yes", "--confirm", "10m", input="allow: [{from: ada}]\n")
-            confirm(page, "Roll back", "Guests would gain access")
+            press(page, "Roll back")
             page.get_by_text("The rules were rolled back").wait_for()
 
             # An undo applies only what its dialog has shown.

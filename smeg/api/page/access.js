@@ -16,11 +16,15 @@ const DURATIONS = [
   ["date", "Until a date…"],
 ];
 const PERMANENT = ["never", "No expiry"];
+const NOT_GIVEN = ["", "Default: no expiry, or a guest's present one"];
 const OWNER_HINT = "The person's name, such as carol.";
 const DEPARTED = ["left", "lapsed", "unserved", "removed"];
 
 export const now = () => Math.floor(Date.now() / 1000);
 export const hasDeparted = (machine) => DEPARTED.includes(machine.state);
+// The machines and open invitations of a row of the tab "People".
+export const heldBy = (person) => [...person.machines.filter((one) => !hasDeparted(one)), ...person.tokens];
+export const isGuest = ({ tags }) => tags.includes("guest");
 export const expiryWords = (ends) =>
   ends ? `${ends <= now() ? "expired" : "expires"} on ${dateAndTime(ends)}` : "is permanent";
 export const cautions = (problems = []) =>
@@ -90,29 +94,23 @@ function suggestedName(text) {
 // People choose their own names at a provider, so a bare name never means somebody who signs in.
 const ownerWord = (person) => readable(person.signs_in ? `${person.title} (signs in)` : person.name);
 
-// For a new machine. If all access of its owner is temporary, the duration begins as hers.
-// `values()` gives {owner, lasts} for the API. `onchange` is told whether the access is temporary or a guest's.
+// For a new machine. If all access of its owner is temporary, the duration begins as hers. For a guest it stays empty,
+// because the daemon decides what her next machine inherits.
+// `values()` gives the owner and the expiry for the API. `onchange` is told whether a duration is chosen.
 export function accessFields(client, mesh, person = null, onchange = () => {}) {
   const owner = ownerField();
-  const duration = durationField("Access lasts", [PERMANENT]);
+  const duration = durationField("Access lasts", [NOT_GIVEN, PERMANENT]);
   let isChosen = false;
-  const heldByOwner = () => {
-    const known = person ?? owner.person();
-    return known ? [...known.machines.filter((one) => !hasDeparted(one)), ...known.tokens] : [];
-  };
-  const report = () => {
-    const held = heldByOwner();
-    const isGuest = held.length > 0 && held.every((one) => one.tags.includes("guest"));
-    onchange(isGuest || duration.select.value !== PERMANENT[0]);
-  };
+  const report = () => onchange(![NOT_GIVEN[0], PERMANENT[0]].includes(duration.select.value));
   const follow = () => {
     if (isChosen) return report();
-    const held = heldByOwner();
-    const isTemporary = held.length > 0 && held.every((one) => one.ends);
-    const last = isTemporary ? Math.max(...held.map((one) => one.ends)) : 0;
+    const known = person ?? owner.person();
+    const held = known ? heldBy(known) : [];
+    const suggestsExpiry = !held.every(isGuest) && held.every((one) => one.ends);
+    const last = suggestsExpiry ? Math.max(...held.map((one) => one.ends)) : 0;
     const same = last > now() ? [[`@${last}`, `Until ${dateAndTime(last)}, like this person's other access`]] : [];
-    setOptions(duration.select, [PERMANENT, ...same, ...DURATIONS]);
-    duration.select.value = isTemporary ? (same[0]?.[0] ?? WEEK) : PERMANENT[0];
+    setOptions(duration.select, [NOT_GIVEN, PERMANENT, ...same, ...DURATIONS]);
+    duration.select.value = suggestsExpiry ? (same[0]?.[0] ?? WEEK) : NOT_GIVEN[0];
     report();
   };
   duration.select.addEventListener("change", () => {
@@ -128,7 +126,11 @@ export function accessFields(client, mesh, person = null, onchange = () => {}) {
     chooseMesh,
     requireOwner: owner.require,
     ownerName: () => person?.name ?? owner.name(),
-    values: () => ({ owner: person?.id ?? (owner.value() || undefined), lasts: duration.seconds() }),
+    values: () => ({
+      owner: person?.id ?? (owner.value() || undefined),
+      lasts: duration.seconds(),
+      never_expires: duration.select.value === PERMANENT[0] || undefined,
+    }),
   };
 }
 

@@ -2,7 +2,7 @@
 
 import { accessFields, expiryWords } from "./access.js";
 import { choice, field, ignoreEscape, meshField, open, secret } from "./dialog.js";
-import { withPageHint } from "./guests.js";
+import { throwWithPageHint, withPageHint } from "./guests.js";
 import { readable } from "./names.js";
 import { commands, errorText, h, splitWords } from "./words.js";
 
@@ -29,18 +29,19 @@ export function addDevice(client, world, first, changed, person = null, access =
     access.fields,
     guest?.fields,
     form.fields,
-    guest?.outcome,
+    guest?.progress,
   ];
   const title = person ? `Add a phone for ${readable(person.title)}` : "Add a phone";
   open(title, fields, "Add", ({ mesh = first, ...values }) => {
     const body = requestBody({ ...values, ...access.values() });
     if (body.lasts && body.expires) throw new Error("Choose either 'Access lasts' or 'Valid for'.");
+    if (!body.exit) delete body.exit; // A guest's reach may imply it.
     const create = async (request) => {
       const made = await client.request("POST", `/meshes/${mesh}/device-files?qr=true`, request);
       showFile(made, `${values.name.trim()} was added`);
       changed();
     };
-    return guest ? guest.submit(body, create) : create(body);
+    return (guest ? guest.submit(body, create) : create(body)).catch(throwWithPageHint);
   });
 }
 

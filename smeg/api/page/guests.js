@@ -1,28 +1,40 @@
-// The fields for what a new person may reach, and the questions that come before her rule is written.
+// A guest's reach: the fields that choose it for a new person, and the dialog that changes it.
 
-import { choice, field, setOptions } from "./dialog.js";
+import { finish } from "./access.js";
+import { choice, field, open, requestButton, setOptions } from "./dialog.js";
+import { table } from "./lookups.js";
 import { readable } from "./names.js";
-import { button } from "./panel.js";
+import { button, empty, hint } from "./panel.js";
 import { choices, portsField } from "./rule_form.js";
 import { commands, errorText, h } from "./words.js";
 
-const WAITING = "Waiting until the online members enforce the rule …";
+const WAITING = "Waiting until the online members are ready for a guest …";
 const KINDS = [
   ["guest", "Only what you choose (a guest)"],
   ["member", "Whatever the access rules allow"],
 ];
 
-// The daemon's hint for a mesh without rules names options of the command line.
+// The daemon's hints name options of the command line.
+const HINTS = {
+  "reach-needed": "set 'May reach' under 'Add a person' in the tab People, or write access rules first",
+  "lasts-needed": "choose a value for 'Access lasts'",
+};
+
+// For the hint of the warning `no-rules`, which a device has only as text.
 export const withPageHint = (text) =>
   text.replace(/to limit a guest, .*/, "to limit a guest, set 'May reach' under 'Add a person' in the tab People");
 
-// `fields` go into a form, and `outcome` at its end. `submit(body, create)` calls `create` with the request for an
-// invitation or a device. If her rule raises new questions, it shows these instead.
+export function throwWithPageHint(error) {
+  error.hint = HINTS[error.code] ?? error.hint;
+  throw error;
+}
+
+// `fields` go into a form, and `progress` at its end. `submit(body, create)` calls `create` with the request for an
+// invitation or a device.
 export function guestFields(client, world, mesh) {
   const kind = choice(null, KINDS);
   const isGuest = () => kind.value === "guest";
   const reach = reachFields(client, world, mesh);
-  const questions = questionBox();
   const progress = h("p", { class: "hint", role: "status", hidden: true }, WAITING);
   const showWhile = (isShown, fieldset) => {
     const adapt = () => (fieldset.hidden = fieldset.disabled = !isShown());
@@ -30,79 +42,37 @@ export function guestFields(client, world, mesh) {
     adapt();
   };
   showWhile(isGuest, reach.element);
-  for (const element of [kind, reach.element]) element.addEventListener("change", questions.clear);
   const submit = async (body, create) => {
     if (!isGuest()) return create(body);
-    const guest = { owner: body.owner, tags: body.tags, reach: reach.values() };
-    const plan = await client.request("POST", `/meshes/${mesh.id}/guests/check`, guest);
-    const answers = questions.answersTo(plan);
-    if (!answers) return;
+    const request = { ...body, reach: reach.values() };
     progress.hidden = false;
     progress.scrollIntoView({ block: "nearest" });
-    await create({ ...body, ...guest, ...answers }).finally(() => (progress.hidden = true));
+    await create(request).finally(() => (progress.hidden = true));
   };
   return {
     fields: [field("May reach", kind), reach.element],
-    outcome: [questions.element, progress],
+    progress,
     hidesForGuest: (fieldset) => showWhile(() => !isGuest(), fieldset),
     submit,
   };
 }
 
-// `answersTo(plan)` gives the answers for the API, or null if the admin has not seen these very questions before.
-function questionBox() {
-  const element = h("div", { class: "stack", hidden: true });
-  let shown = null;
-  const clear = () => {
-    shown = null;
-    element.replaceChildren();
-    element.hidden = true;
-  };
-  const answersTo = (plan) => {
-    const questions = questionsOf(plan);
-    const content = JSON.stringify(questions);
-    // The browser sends the form only when all required boxes are ticked.
-    if (content === shown) return Object.fromEntries(questions.map(({ answer }) => [answer, true]));
-    clear();
-    if (!questions.length) return {};
-    shown = content;
-    element.append(...questions.map(questionElement));
-    element.hidden = false;
-    element.querySelector("input").focus();
-    element.closest("form").lastChild.scrollIntoView({ block: "nearest" });
-    return null;
-  };
-  return { element, clear, answersTo };
-}
-
-function questionsOf({ wide_lines: wideLines, losses, bridged }) {
-  const questions = [];
-  if (wideLines.length || losses.length)
-    questions.push({
-      answer: "narrow_rules",
-      text: wideLines.length
-        ? "By these rules, this person would reach more than you chose:"
-        : "The new rules limit the mesh's other guests, too:",
-      lines: [
-        ...wideLines.map(({ line, text }) => `Line ${line}: \`${text}\``),
-        ...losses.map((loss) => readable(`With this change, ${loss.from} loses ${loss.services} on ${loss.to}`)),
-      ],
-      label: "Allow this only to non-guests",
-    });
-  if (bridged.length)
-    questions.push({
-      answer: "accept_bridges",
-      text: "Through a bridge, this person also reaches these meshes, unless their own rules forbid it:",
-      lines: bridged.map(readable),
-      label: "Accept that",
-    });
-  return questions;
-}
-
-function questionElement({ text, lines, label }) {
-  const items = lines.map((line) => h("li", {}, commands(line)));
-  const box = h("label", { class: "check" }, h("input", { type: "checkbox", required: true }), label);
-  return h("div", { class: "question" }, h("p", {}, text), h("ul", { class: "names" }, items), box);
+// `person` is a row of the tab "People".
+export function changeReach(client, world, mesh, person, changed) {
+  const name = readable(person.title);
+  const change = (operation, reach) =>
+    client.request("POST", `/meshes/${mesh.id}/owners/${person.id}/${operation}`, { reach });
+  const report = ({ changed: isChanged, warnings }) =>
+    finish(changed, `The reach of ${name} ${isChanged ? "was changed" : "is unchanged"}`, warnings);
+  const remove = ({ text }) => requestButton("Remove", () => change("revocations", [text]), report, "danger");
+  const rows = person.reach.map((text) => ({ text, destination: readable(text) }));
+  const added = reachFields(client, world, mesh);
+  const fields = [
+    hint("This person's guest machines reach these destinations, and what a rule gives them by name or tag."),
+    rows.length ? table(rows, ["destination"], remove) : empty("No destinations."),
+    added.element,
+  ];
+  open(`Reach of ${name}`, fields, "Add", async () => report(await change("grants", added.values())));
 }
 
 // One line for each destination. `values()` gives them as `--reach` takes them.
@@ -122,7 +92,6 @@ function reachFields(client, world, mesh) {
     const remove = () => {
       lines.delete(line);
       row.remove();
-      element.dispatchEvent(new Event("change"));
       addButton.focus();
     };
     const removeButton = lines.size ? button("Remove this destination", remove, "plain link") : null;
@@ -136,11 +105,10 @@ function reachFields(client, world, mesh) {
   return { element, values };
 }
 
-// Without `all` and `non-guests`, which would not limit her.
+// Unlike a rule, a reach can have another mesh as its destination.
 function destinationsIn(world, mesh, groups) {
-  const isLimited = ([word]) => !["all", "non-guests"].includes(word);
-  const sections = choices(world, mesh, groups, []).destinations;
-  return sections.map(([heading, options]) => [heading, options.filter(isLimited)]);
+  const { destinations, otherMeshes } = choices(world, mesh, groups, []);
+  return [...destinations, otherMeshes];
 }
 
 async function groupsIn(client, mesh) {

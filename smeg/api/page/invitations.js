@@ -2,7 +2,7 @@
 
 import { accessFields, cautions } from "./access.js";
 import { choice, meshField, field, open, requestButton, secret } from "./dialog.js";
-import { withPageHint } from "./guests.js";
+import { throwWithPageHint, withPageHint } from "./guests.js";
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { empty } from "./panel.js";
@@ -19,14 +19,15 @@ const TYPES = [
 // fields for the owner and the duration. With `guest`, the fields of guests.js, the form adds a new person.
 export function invite(client, meshes, first, phone, person, refresh, guest = null) {
   const roles = choice("role", [
+    ["", "default: client for a guest, otherwise peer"],
     ["peer", "peer: accepts connections if it can"],
     ["client", "client: only connects to others"],
   ]);
-  // A peer relays for others and adds devices, so a visitor is a client unless the admin decides otherwise.
+  // A peer relays for others and adds devices, so a temporary member is a client unless the admin decides otherwise.
   let isRoleChosen = false;
   roles.addEventListener("change", () => (isRoleChosen = true));
-  const access = accessFields(client, first, person, (isVisitor) => {
-    if (!isRoleChosen) roles.value = isVisitor ? "client" : "peer";
+  const access = accessFields(client, first, person, (isTemporary) => {
+    if (!isRoleChosen) roles.value = isTemporary ? "client" : "";
   });
   const permissions = h(
     "fieldset",
@@ -69,11 +70,12 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
       permissions,
     ),
     h("button", { class: "plain link", type: "button", onclick: addPhone }, "Add a phone instead"),
-    guest?.outcome,
+    guest?.progress,
   ];
   const forWhom = person ? ` for ${readable(person.title)}` : "";
   const send = ({ mesh = first, uses, role, exit, prefixes = "", tags }) => {
-    const rights = { role, exit: exit === "on", prefixes: splitWords(prefixes), tags: splitWords(tags) };
+    const rights = { exit: exit === "on", prefixes: splitWords(prefixes), tags: splitWords(tags) };
+    if (role) rights.role = role;
     const create = async (body) => {
       const post = (kind, more) =>
         client.request("POST", `/meshes/${mesh}/${kind}`, { ...body, ...more }).finally(() => void refresh());
@@ -81,7 +83,7 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
       else showCode(await post("codes"));
     };
     const body = { ...rights, ...access.values() };
-    return guest ? guest.submit(body, create) : create(body);
+    return (guest ? guest.submit(body, create) : create(body)).catch(throwWithPageHint);
   };
   open(guest ? "Add a person" : `Invite a machine${forWhom}`, fields, "Invite", send);
 }

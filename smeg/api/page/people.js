@@ -1,9 +1,21 @@
 // The tab "People": who owns which machines, and the dialogs that extend or remove all access of a person.
 
-import { WEEK, cancellations, cautions, durationField, expiryWords, finish, hasDeparted, leaseNote, now } from "./access.js";
+import {
+  WEEK,
+  cancellations,
+  cautions,
+  durationField,
+  expiryWords,
+  finish,
+  hasDeparted,
+  heldBy,
+  isGuest,
+  leaseNote,
+  now,
+} from "./access.js";
 import { addDevice } from "./devices.js";
 import { choice, close, field, open } from "./dialog.js";
-import { guestFields } from "./guests.js";
+import { changeReach, guestFields } from "./guests.js";
 import { invite } from "./invitations.js";
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
@@ -12,7 +24,7 @@ import { dot } from "./signs.js";
 import { count, dateAndTime, h, plural, statusWords } from "./words.js";
 
 const SHOWN = 200;
-const COLUMNS = ["name", "machines", "devices", "invitations", "tags", "next_expiry", "signs_in"];
+const COLUMNS = ["name", "machines", "devices", "invitations", "tags", "reach", "next_expiry", "signs_in"];
 const NOBODY =
   "Nobody is listed yet. Give machines and phones an owner, and you can write rules for that person, " +
   "and extend or remove all of their access at once.";
@@ -26,6 +38,7 @@ export function showPeople({ client, world, mesh, changed, refresh, choose }) {
       "div",
       { class: "beside" },
       temporaryMachines(person).length ? button("Extend…", () => extend(client, mesh, person, changed)) : null,
+      canHaveReach(person) ? button("Reach…", () => changeReach(client, world, mesh, person, changed)) : null,
       button("Invite…", () => inviteMachine(person)),
       button("Add a phone…", () => addPhone(person)),
       button("Remove…", () => remove(client, world, mesh, person, changed), "danger"),
@@ -62,6 +75,7 @@ export function showPeople({ client, world, mesh, changed, refresh, choose }) {
 const filledColumns = (rows) => COLUMNS.filter((name) => rows.some((row) => row[name].length ?? row[name]));
 const withState = ({ name, state = "present" }) => readable(state === "present" ? name : `${name} (${state})`);
 const temporaryMachines = (person) => person.machines.filter((one) => one.ends && !hasDeparted(one));
+const canHaveReach = (person) => person.reach.length > 0 || heldBy(person).some(isGuest);
 const adminRoles = ({ admin_roles: roles = [] }) => roles.map((one) => readable(one.name));
 const pathOf = (mesh, person, operation) => `/meshes/${mesh.id}/owners/${person.id}/${operation}`;
 const items = (lines) => lines.map((line) => h("li", {}, line));
@@ -76,6 +90,7 @@ const personRow = (person) => ({
   devices: person.machines.filter((one) => one.device).map(withState),
   invitations: person.tokens.length ? `${person.tokens.length} open` : "",
   tags: person.tags.map((tag) => readable(tag)),
+  reach: person.reach.map(readable),
   next_expiry: person.next_expiry ? dateAndTime(person.next_expiry) : temporaryMachines(person).length ? "expired" : "",
   signs_in: person.signs_in,
 });
@@ -184,6 +199,7 @@ async function remove(client, world, mesh, person, changed) {
     ...person.machines.map((one) => `Evict the ${kindOf(one)} ${withState(one)}`),
     ...adminRoles(person).map((name) => `Remove the admin role of ${name}`),
     ...(person.tokens.length ? [`Cancel ${plural(person.tokens.length, "open invitation")}`] : []),
+    ...(person.reach.length ? [`End the reach: ${readable(person.reach.join(", "))}`] : []),
   ];
   const fields = [
     h("p", {}, `This ends all of this person's access to ${readable(mesh.name)} within seconds. You cannot undo it.`),
@@ -210,9 +226,9 @@ async function remove(client, world, mesh, person, changed) {
   open(`Remove ${name}?`, fields, "Remove", send, true);
 }
 
-const remainingRule = ({ line, text }, person) => ({
-  message: `the rule \`${text}\` stays, and would apply to a later ${person.name}`,
-  hint: `delete line ${line} in the tab Rules`,
+const remainingRule = ({ line, text, advice }, person) => ({
+  message: `the line \`${text}\` stays, and would apply to a later ${person.name}`,
+  hint: `in the tab Rules, at line ${line}, ${advice}`,
 });
 
 function hasMachineIn(world, mesh, person) {

@@ -72,7 +72,7 @@ export function machinesIn(world, mesh, groups) {
 // Only an id tells namesakes apart.
 const userWord = ({ id, name, title }) => (title === name ? `user:${readable(name)}` : `tag:${id}`);
 
-// Each list has pairs of a heading and its options.
+// A section is a pair of a heading and its options. `sources` and `destinations` are lists of sections.
 export function choices(world, mesh, groups, people) {
   const machines = machinesIn(world, mesh, groups);
   const sorted = (options) => options.sort((one, other) => collator.compare(one[1], other[1]));
@@ -89,8 +89,10 @@ export function choices(world, mesh, groups, people) {
   ];
   const own = people.length ? [["user:self", "The machines of the source's owner"]] : [];
   const others = world.meshes.filter((other) => other.id !== mesh.id).map((other) => `mesh:${other.name}`);
+  const otherMeshes = ["Other meshes", listed(others)];
   return {
-    sources: [["General", general], ...shared, ["Other meshes", listed(others)]],
+    sources: [["General", [["all", "All except guests"]]], ...shared, otherMeshes],
     destinations: [["General", [...general, ["internet", "The internet, through an exit node"], ...own]], ...shared],
+    otherMeshes,
   };
 }

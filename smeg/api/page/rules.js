@@ -6,6 +6,7 @@ import { Editor } from "./editor.js";
 import { card, hint } from "./panel.js";
 import { machinesIn, ruleForm } from "./rule_form.js";
 import {
+  WITHOUT_RULES,
   changes,
   currentRules,
   difference,
@@ -19,7 +20,7 @@ import {
 } from "./rules_parts.js";
 import { capitalized, h, sleep } from "./words.js";
 
-const EXAMPLE_RULE = "  - {from: all}  # allows everything\n";
+const EXAMPLE_RULE = "  - {from: all}  # allows everything, except from guests\n";
 const EXAMPLE = `# Everything that no rule allows is denied.
 allow:
 ${EXAMPLE_RULE}
@@ -137,16 +138,15 @@ class Rules {
   async add(rule) {
     const typed = this.editor.value;
     const isFirst = this.present.text === null && typed.includes(EXAMPLE_RULE);
-    const first = isFirst ? await this.client.get(`${this.path}/first`) : null;
     // Beside the example's rule no other has an effect, and without it everybody else would lose all access.
-    const text = first ? typed.replace(EXAMPLE_RULE, first.text.replace("allow:\n", "")) : typed;
+    const text = isFirst ? typed.replace(EXAMPLE_RULE, this.present.default_text.replace("allow:\n", "")) : typed;
     const draft = await this.client.request("POST", "/rule-drafts", { text, ...rule });
     if (this.editor.value !== typed) throw new Error("The text has changed meanwhile. Add the rule again.");
     this.editor.value = draft.text;
     this.#typed();
     this.editor.reveal(draft.line);
     await this.check(draft.text);
-    if (first) this.result.append(firstRuleNote());
+    if (isFirst) this.result.append(firstRuleNote());
     this.result.scrollIntoView({ block: "nearest" });
   }
 
@@ -199,10 +199,7 @@ class Rules {
   }
 
   async endTrial() {
-    const rollBack = () => this.#change("POST", `${this.path}/undo`);
-    const found = await this.client.get(`${this.path}/preview?change=undo`);
-    if (!found.guest_changes.length) return rollBack();
-    open("Roll the rules back?", [preview(changes(found, null, null))], "Roll back", rollBack, true);
+    await this.#change("POST", `${this.path}/undo`);
   }
 
   // Returns to the rules that were in force before the current ones.
@@ -216,7 +213,7 @@ class Rules {
     if (text === null) return this.#askToAllowAll("The mesh had no rules before. ", "Undo", found, restore);
     const warning = found.lockout ? [this.#warning(found.lockout, false)] : [];
     const previous = h("details", {}, h("summary", {}, "Show the previous rules"), h("pre", {}, spelledOut(text)));
-    const parts = [warning, changes(found, () => (previous.open = true), null), previous];
+    const parts = [warning, changes(found, () => (previous.open = true)), previous];
     this.#ask("Return to the previous rules?", "Undo", found, parts, restore);
   }
 
@@ -250,8 +247,8 @@ class Rules {
   }
 
   #askToAllowAll(reason, button, found, done) {
-    const meaning = h("p", {}, `${reason}Without rules, all traffic between members is allowed.`);
-    const effects = found.changes.length ? preview(changes(found, null, null)) : null;
+    const meaning = h("p", {}, reason + WITHOUT_RULES);
+    const effects = found.changes.length ? preview(changes(found, null)) : null;
     open("Allow all traffic?", [meaning, effects], button, done, true);
   }
 

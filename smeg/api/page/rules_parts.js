@@ -4,10 +4,11 @@ import { readable } from "./names.js";
 import { capitalized, clock, collator, commands, count, dateAndTime, h } from "./words.js";
 
 const SHOWN = 40; // the most losses, gains or names in a list
+export const WITHOUT_RULES = "All traffic between members is allowed, except from guests.";
 
 // Says which rules are in force.
 export function currentRules({ text, version, by, signed, trial_until: until }) {
-  if (text === null) return h("p", {}, h("b", {}, "No rules. "), "All traffic between members is allowed.");
+  if (text === null) return h("p", {}, h("b", {}, "No rules. "), WITHOUT_RULES);
   if (until)
     return h(
       "p",
@@ -51,49 +52,34 @@ function changeRow({ gained, from, to, services }) {
   return h("li", { class: gained ? "gained" : "lost" }, h("span", {}, sentence));
 }
 
-const keyOf = ({ from, to, services }) => JSON.stringify([from, to, services]);
-
 const changeList = (rows, kind) => [
   rows.length ? h("ul", {}, rows.slice(0, SHOWN).map(changeRow)) : null,
   rows.length > SHOWN ? h("p", {}, `Showing ${SHOWN} of ${count(rows.length)} ${kind}.`) : null,
 ];
 
-// What a check has found in valid rules. `advice` says how the user keeps the guests out.
-export function changes(found, choose, advice = "Write `non-guests` instead of `all` to leave them out.") {
-  const { changes: rows, guest_changes: ofGuests, blocks_everything: isEmpty, moved, warnings, unable } = found;
+// Shows what a check has found in valid rules.
+export function changes(found, choose) {
+  const { changes: rows, blocks_everything: isEmpty, moved, warnings, unable } = found;
   const losses = rows.filter((row) => !row.gained);
-  const inWarning = new Set(ofGuests.map(keyOf));
-  const gains = rows.filter((row) => row.gained && !inWarning.has(keyOf(row)));
-  const isUnchanged = !rows.length && !ofGuests.length;
-  const heading = ofGuests.length ? "What else would change" : "What would change";
+  const gains = rows.filter((row) => row.gained);
   return [
     isEmpty ? h("p", { class: "wrong" }, "These rules allow nothing. No member will reach another.") : null,
     ...moved.map((name) =>
       h("p", { class: "wrong" }, `${name} now refers to a different machine than in the current rules.`),
     ),
-    ofGuests.length ? guestWarning(ofGuests, advice) : null,
     warnings.length ? remarks(warnings, "warnings", choose) : null,
-    isUnchanged || losses.length || gains.length ? h("b", {}, heading) : null,
-    isUnchanged ? h("p", {}, "The rules are valid. Nobody gains or loses access.") : null,
+    h("b", {}, "What would change"),
+    rows.length ? null : h("p", {}, "The rules are valid. Nobody gains or loses access."),
     ...changeList(losses, "losses"),
     ...changeList(gains, "gains"),
     unable.length ? h("div", {}, "These machines cannot enforce the rules: ", names(unable)) : null,
   ].filter(Boolean);
 }
 
-const guestWarning = (rows, advice) =>
-  h(
-    "div",
-    { class: "lockout", role: "alert" },
-    h("b", {}, "Guests would gain access"),
-    changeList(rows, "gains"),
-    advice ? h("p", {}, commands(advice)) : null,
-  );
-
 // Whether a change needs a confirmation, even if the user has seen its preview.
-export function isRisky({ changes: rows, guest_changes: ofGuests, moved, lockout }) {
+export function isRisky({ changes: rows, moved, lockout }) {
   const losesAccess = rows.some((row) => !row.gained);
-  return losesAccess || ofGuests.length > 0 || moved.length > 0 || Boolean(lockout);
+  return losesAccess || moved.length > 0 || Boolean(lockout);
 }
 
 export const hasFindings = ({ changes: rows, unable, warnings }) => rows.length + unable.length + warnings.length > 0;
@@ -101,8 +87,7 @@ export const hasFindings = ({ changes: rows, unable, warnings }) => rows.length 
 // Says why a mesh's first rule comes with others.
 export function firstRuleNote() {
   const text =
-    "The line `from: non-guests` keeps the access of all machines without the tag `guest`. " +
-    "Delete it to limit them too.";
+    "The line `from: non-guests` keeps the access that all machines have without rules. Delete it to limit them.";
   return h("p", { class: "hint" }, commands(text));
 }
 
