@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 import json
-from ipaddress import IPv6Network
+from ipaddress import IPv6Address, IPv6Network
 from unittest.mock import patch
 
 from click.testing import CliRunner
 
+from actors.acl.actor import RulesActor
 from actors.control.reports.queries import QUERIES, Query
+from actors.node.environment import OptionalActor
+from actors.runtime.address import ActorKind
 from scenarios.simulated.fakes import Console, MemoryDisk
 from smeg import messages as m
+from smeg.acl.in_memory import DryRunRulesTable
 from smeg.acl.services import read_service
 from smeg.cli.main import main
 from smeg.commands.catalogue import find
-from smeg.documents.addresses import node_id
+from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import wireguard_text
 from smeg.messages.remote_replies import response_to
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.util.replacing import replace
 from tests.access.model import PORTS
 from tests.mesh.admins_world import MESH, AdminsWorld, Member
@@ -139,12 +144,57 @@ class Machine(Member):
         self.start()
         self.world.run(1)
 
-    def ports_for(self, address):
+    def ports_for(self, address, among=()):
         """The ports that this address reaches here. None if no tunnel has it."""
         source, plan = IPv6Network(address), self.view.plan if self.view else None
         if plan is None or not any(source in peer.allowed_ips for peer in plan.peers.values()):
             return None
-        return {port for port in PORTS.values() if self.table.allows(source, *read_service(f"{port}/tcp"))}
+        return self.open_ports(address, among or PORTS.values())
+
+    def open_ports(self, address, among):
+        return {port for port in among if self.table.allows(IPv6Network(address), *read_service(f"{port}/tcp"))}
+
+    def has_route(self, address):
+        """Whether a tunnel leads to this address of another mesh."""
+        networks = (network for peer in self.view.plan.peers.values() for network in peer.allowed_ips)
+        return any(IPv6Address(address) in network for network in networks)
+
+
+class Bridge(Machine):
+    """A machine that bridges between all its meshes, and has a table for each."""
+
+    def __init__(self, world, number):
+        super().__init__(world, number)
+        self._tables = {}
+
+    def _environment(self, settings):
+        environment = super()._environment({**settings, "routes": RoutePolicy(general=MeshPolicy(bridge=True))})
+        rules = OptionalActor(lambda keys: RulesActor(self.runtime, self.key, self._table))
+        return replace(environment, optional={ActorKind.RULES: rules})
+
+    def _table(self, interface):
+        return self._tables.setdefault(interface, DryRunRulesTable(interface))
+
+    @property
+    def lab(self):
+        return self.dashboard.find("lab")
+
+    @property
+    def lab_prefix(self):
+        return str(overlay_prefix(self.lab.facts.mesh))
+
+    def forwards(self, address):
+        """Whether this address of the company may open a connection to the mesh `lab`."""
+        connection = IPv6Network(address), IPv6Network(self.lab.address), *read_service("1/tcp")
+        return all(table.forwards(*connection) for table in self._tables.values())
+
+
+def rules_text(ports):
+    """The ACL for `Model.rules`."""
+    if ports is None:
+        return None
+    rules = [{"from": source, "ports": port} if source else {"ports": port} for source, port in ports.items()]
+    return json.dumps({"allow": rules})
 
 
 class Company(UntracedWorld):
@@ -154,8 +204,7 @@ class Company(UntracedWorld):
         super().__init__(1, hosts, heartbeat_interval=10.0, repair_interval=10.0, **settings)
         self.start()
         self.hosts[0].ask("new-mesh", name=MESH)
-        rules = [{"from": name, "ports": port} for name, port in PORTS.items()]
-        self.hosts[0].do("rules-apply", text=json.dumps({"allow": rules}))
+        self.hosts[0].do("rules-apply", text=rules_text(PORTS))
 
     def make_host(self, number):
         return Machine(self, number)

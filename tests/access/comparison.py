@@ -1,13 +1,16 @@
 """Compares the simulated company with the model: each member's tunnels and ACL, and the founder's lists."""
 
-from tests.access.model import Device
+from tests.access.company import rules_text
+from tests.access.model import ALL_PORTS, Device, reach_text
 
 
 def settled_differences(run):
     """The differences that remain after two minutes."""
     for seconds in (3, 6, 12, 30, 70):
         _wait(run, seconds)
-        found = [*_in_machines(run), *_in_tokens(run), *_in_admins(run), *_in_tunnels(run)]
+        found = [*_in_machines(run), *_in_tokens(run), *_in_admins(run), *_in_rules(run), *_in_tunnels(run)]
+        if run.bridge:
+            found += _at_bridge(run)
         if not found:
             break
     return found
@@ -56,6 +59,34 @@ def _in_admins(run):
         yield f"`admin list` {'has' if id_ in seen else 'lacks'} {run.model.nodes.get(id_, id_)}"
 
 
+def _in_rules(run):
+    text = run.founder.rules()["text"]
+    if (text and text.partition("\n# version")[0]) != rules_text(run.model.rules):
+        yield f"the ACL is {text}, and not {run.model.rules}"
+    rows = run.founder.do("owned-machines", departed=True)["reaches"]
+    seen = {f"user:{row['owner']}": set(row["reach"]) for row in rows}
+    expected = {owner: set(map(reach_text, items)) for owner, items in run.model.reaches.items() if items}
+    if seen != expected:
+        yield f"the reaches are {seen}, and not {expected}"
+
+
+def _at_bridge(run):
+    """The ACL has no line for the other mesh, so only a mesh without rules lets it in."""
+    model, lab_address = run.model, run.bridge.lab.address
+    is_ignored = run.node(run.bridge).is_guest
+    for host in run.peers():
+        has_route = host.has_route(lab_address)
+        if has_route == is_ignored:
+            yield f"{host.name} {'has' if has_route else 'lacks'} a route through the bridge"
+        expected = set(ALL_PORTS) if model.rules is None else set()
+        if has_route and (seen := host.open_ports(lab_address, ALL_PORTS)) != expected:
+            yield f"the other mesh reaches the ports {seen} of {host.name}, and not {expected}"
+    for one in filter(model.is_valid, model.machines):
+        crosses = run.bridge.forwards(one.address)
+        if one.id != run.bridge.id and not is_ignored and crosses != model.crosses_bridge(one, run.bridge.lab_prefix):
+            yield f"the bridge {'forwards' if crosses else 'stops'} {one}"
+
+
 def _in_tunnels(run):
     model = run.model
     unreachable = {host.id for host in run.offline}
@@ -64,7 +95,7 @@ def _in_tunnels(run):
         if not host.view or host.view.state != "active" or host.view.digest != run.founder.view.digest:
             yield f"{host.name} has not caught up"
         for one in model.machines:
-            expected, seen = model.ports(one), host.ports_for(one.address)
+            expected, seen = model.ports(one, run.node(host)), host.ports_for(one.address, ALL_PORTS)
             node = one.peer if isinstance(one, Device) else one
             # A client has tunnels only on demand.
             may_lack_tunnel = node.id in unreachable or run.node(host).is_client

@@ -12,7 +12,10 @@ from dataclasses import dataclass, field
 from math import inf
 
 PORTS = {"tag:dev": 1, "user:ada": 2, "user:bob": 3}
-"""The ACL opens one port of every member to each of these."""
+"""The first ACL opens one port of every member to each of these."""
+ALL_PORTS = range(1, 9)
+"""The ports that are compared."""
+GUEST = "tag:guest"
 
 
 @dataclass(eq=False, repr=False, kw_only=True)
@@ -20,7 +23,7 @@ class Access:
     id: str = ""
     name: str = ""
     tags: frozenset[str] = frozenset()
-    """Keys of `PORTS`, so also its owners."""
+    """As an ACL names them, so also its owners."""
     ends: float = inf
     state: str = "in"
     """A node may be `forgotten`, `left` or `lapsed`, and a device `disabled` or `removed`. Only `gone` is final."""
@@ -35,6 +38,10 @@ class Access:
     @property
     def is_temporary(self):
         return self.ends != inf
+
+    @property
+    def is_guest(self):
+        return GUEST in self.tags
 
 
 @dataclass(eq=False, repr=False, kw_only=True)
@@ -83,6 +90,10 @@ class Device(Access):
     def is_temporary(self):
         return self.ends != inf or self.peer.is_temporary
 
+    @property
+    def is_guest(self):
+        return GUEST in self.tags or self.peer.is_guest
+
 
 @dataclass
 class Backup:
@@ -97,6 +108,12 @@ class Backup:
 
     def __repr__(self):
         return f"<Backup with {list(self.devices)}>"
+
+
+def reach_text(item):
+    """An item of a reach as `--reach` takes it."""
+    destination, port = item
+    return f"{destination}:{port}" if port else destination
 
 
 def changed(one, command, option, value, now):
@@ -129,6 +146,10 @@ class Model:
         """By id, the owners of the earlier memberships in which the machine was an admin, too."""
         self.devices, self.tokens = [], []
         self.former_addresses = set()
+        self.rules = PORTS
+        """The port that the ACL opens to each source. None is a mesh without rules, and "" an omitted `from`."""
+        self.reaches = {}
+        """By owner, pairs of a destination and a port. A port of None means all."""
         self.now = 0
 
     # What follows from the state
@@ -141,9 +162,42 @@ class Model:
         is_served = not isinstance(one, Device) or self.is_valid(one.peer)
         return one.state == "in" and self.now < one.ends and is_served
 
-    def ports(self, one):
-        """The ports that it reaches. None if no member may have a tunnel for it."""
-        return {PORTS[tag] for tag in one.tags} if self.is_valid(one) else None
+    def ports(self, one, member):
+        """The ports of a member that it reaches. None if no member may have a tunnel for it."""
+        if not self.is_valid(one):
+            return None
+        if self.rules is None and not one.is_guest:
+            return set(ALL_PORTS)
+        sources = one.tags if one.is_guest else {*one.tags, "all", ""}
+        ports = {port for source, port in (self.rules or {}).items() if source in sources}
+        for destination, port in self.reach(one):
+            if destination in ("all", member.name, *member.tags):
+                ports.update([port] if port else ALL_PORTS)
+        return ports
+
+    def reach(self, one):
+        """A person's reach applies only to her guest machines."""
+        return {item for owner in one.owners for item in self.reaches.get(owner, ())} if one.is_guest else set()
+
+    def crosses_bridge(self, one, prefix):
+        return not one.is_guest or (prefix, None) in self.reach(one)
+
+    def owned_by(self, owner):
+        """Her machines and open invitations. Departed machines count only if she has nothing else."""
+        machines = [each for each in self.listed() if owner in each.tags]
+        present = [each for each in machines if self.listing(each) in ("shown", "forgotten")]
+        tokens = [each for each in self.tokens if owner in each.tags and self.is_valid(each)]
+        return [*present, *tokens] or machines
+
+    def inherited_expiry(self, owner):
+        """The expiry of her next machine. None unless that is a guest because all her others are."""
+        owned = self.owned_by(owner)
+        return max(each.ends for each in owned) if owned and all(each.is_guest for each in owned) else None
+
+    def has_access(self, owner):
+        """Whether she has an unexpired machine or an open invitation."""
+        unexpired = (each for each in self.owned_by(owner) if self.now < each.ends)
+        return any(isinstance(each, Token) or self.listing(each) in ("shown", "forgotten") for each in unexpired)
 
     def devices_of(self, peer):
         return [each for each in self.devices if each.peer is peer and each.state in ("in", "disabled")]
@@ -279,7 +333,13 @@ class Model:
             if guest.admitted_by == one.id and guest.token is one.token and guest.state == "in":
                 self.evict(guest)
 
+    def add_reach(self, owner, items):
+        """Call this before her new machine is added. A later person of her name inherits nothing."""
+        kept = self.reaches.get(owner, set()) if self.has_access(owner) else set()
+        self.reaches[owner] = kept | set(items)
+
     def evict_owner(self, owner):
+        self.reaches.pop(f"user:{owner}", None)
         for token in self.tokens:
             if f"user:{owner}" in token.tags and self.is_valid(token):
                 self.cancel(token)

@@ -17,6 +17,8 @@ class Sequence:
         self.random, self.world = Random(seed), Company(5)
         self.founder, *self.others = self.world.hosts
         self.model = Model(Node(id=self.founder.id, name=self.founder.name, address=self.founder.view.address))
+        self.bridge = None
+        """A further member, which bridges to a mesh of its own. Only the steps for bridges pick it."""
         self.offline = set()
         self.backups = {host: [] for host in self.others}
         """Those of each host's latest membership."""
@@ -37,7 +39,9 @@ class Sequence:
         return self.node(host).state if host.id in self.model.nodes else "gone"
 
     def active(self):
-        online = [host for host in self.world.hosts if self.state(host) == "in" and host not in self.offline]
+        online = [
+            host for host in (self.founder, *self.others) if self.state(host) == "in" and host not in self.offline
+        ]
         return [host for host in online if self.model.is_valid(self.node(host))]
 
     def employees(self):
@@ -56,8 +60,9 @@ class Sequence:
         return [host for host in self.others if self.state(host) in ("left", "lapsed", "gone")]
 
     def targets(self):
-        """All that a command can name, except the founder."""
-        return [each for each in self.model.listed() if each.id != self.founder.id]
+        """All that a command can name, except the founder and the bridge."""
+        spared = [host.id for host in (self.founder, self.bridge) if host]
+        return [each for each in self.model.listed() if each.id not in spared]
 
     def served_devices(self):
         return [each for host in self.peers() for each in self.model.devices_of(self.node(host))]

@@ -9,6 +9,8 @@ from tests.access.model import Device, Token, changed, merge
 from tests.access.sequence import NothingToPickError
 
 NAMES, DEVICE_NAMES, OWNERS = ("ubuntu", "laptop"), ("phone", "phone", "phone", "tablet", "laptop"), ("ada", "bob")
+VISITORS = ("priya", "quinn")
+"""The people who are invited as guests."""
 NEW_OWNERS = [("grant", "--owner", each) for each in OWNERS]
 CHANGES = [
     *NEW_OWNERS, ("grant", "--tag", "dev"), ("revoke", "--tag", "dev"),
@@ -20,6 +22,8 @@ def invite(run):
     admin, owner = run.pick(run.admins()), run.pick([*OWNERS, *OWNERS, None])
     tags, uses, role = run.pick([[], ["dev"]]), run.pick([1, 3]), run.pick(["peer", "peer", "peer", "client"])
     lasts = run.pick([{}, {}, {}, {"lasts": 180}])
+    if run.model.inherited_expiry(f"user:{owner}") is not None or (owner and lasts and run.model.rules is None):
+        raise NothingToPickError  # See `guest_steps.py`.
     answer = admin.do("invite", owner=owner, tags=tags, uses=uses, role=role, **lasts)
     token = Token(id=answer["id"], ends=answer.get("ends", inf), issuer=admin.id, uses=uses)
     token.tags = frozenset([f"tag:{each}" for each in tags] + ([f"user:{owner}"] if owner else []))
@@ -31,17 +35,17 @@ def invite(run):
 
 
 def hire(run):
-    _use_token(run, run.pick(run.outsiders()), invite(run))
+    use_token(run, run.pick(run.outsiders()), invite(run))
 
 
 def join(run):
     """A token with uses left would give one of its users the same membership back."""
     host = run.pick(run.outsiders())
     recent = run.model.tokens[-4:]
-    _use_token(run, host, run.pick(each for each in recent if host.id not in each.users or each.state == "gone"))
+    use_token(run, host, run.pick(each for each in recent if host.id not in each.users or each.state == "gone"))
 
 
-def _use_token(run, host, token):
+def use_token(run, host, token):
     peer, text = run.pick(run.peers()), run.token_texts[token]
     run.offline.discard(host)
     host.reset(run.pick(NAMES))
@@ -265,8 +269,7 @@ def _evict(run, text, one):
 
 
 def evict_owner(run):
-    owned = [*run.model.listed(), *filter(run.model.is_valid, run.model.tokens)]
-    owner = run.pick(owner for owner in OWNERS if any(f"user:{owner}" in each.tags for each in owned))
+    owner = run.pick(owner for owner in (*OWNERS, *VISITORS) if run.model.owned_by(f"user:{owner}"))
     run.founder.does("evict-owner", owner)
     run.model.evict_owner(owner)
 
