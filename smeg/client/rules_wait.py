@@ -53,7 +53,7 @@ def await_guests_left_out(ask: Ask, mesh: str) -> list[Problem]:
         members = ask(RULES({"mesh": mesh}))["members"]
         # A member without nftables never has a table. It gives up its tunnels once the mesh has a guest.
         filtering = (row for row in members if row["has_tunnels"] and not row["needs_nftables"])
-        admitting = [row for row in filtering if not row["lists_addresses"]]
+        admitting = [row for row in filtering if row["problem"] or not row["lists_addresses"]]
         waiting = [row for row in admitting if row["alive"] or row["state"] == "not yet"]
         if not waiting:
             return [_offline_warning(admitting)] if admitting else []
