@@ -36,7 +36,7 @@ COMMANDS = {
         CommandEntry("rotate-key", "membership.rotate_key", "Replace this node's WireGuard key in MESH."),
     ),
     "People": (
-        CommandEntry("owners", "access.people", "List people with their machines, invitations and next expiry."),
+        CommandEntry("owners", "access.people", "List people with their machines, invitations, expiry and reach."),
         CommandEntry("extend-owner", "access.people", "Extend the temporary access of a person's machines."),
         CommandEntry("evict-owner", "membership.evict", "Evict a person's machines, and cancel their tokens."),
     ),

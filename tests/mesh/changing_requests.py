@@ -33,6 +33,7 @@ def _rules(source: str, **more: object) -> dict[str, object]:
     return {"text": f"allow: [{{from: {source}, ports: 22}}]\n", **more}
 
 
+_REACH = {"owner": "priya", "reach": ["host2:22"]}
 REQUESTS = {
     "grant-prod": Request("grant", {"node": "host2", "tags": ["prod"]}),
     "grant-test": Request("grant", {"node": "host2", "tags": ["test"]}),
@@ -44,6 +45,10 @@ REQUESTS = {
     "evict": Request("evict", {"node": "host2"}),
     "forget": Request("forget", {"node": "host3"}),
     "invite": Request("invite", {"tags": ["guest"]}),
+    "invite-guest": Request("invite", {"tags": ["guest"], "owner": "priya"}),
+    "grant-reach": Request("grant-reach", _REACH, ("invite-guest",)),
+    "revoke-reach": Request("revoke-reach", _REACH, ("invite-guest", "grant-reach")),
+    "end-reach": Request("end-reach", {"owner": "priya"}, ("invite-guest", "grant-reach")),
     "cancel-token": Request("cancel-token", lambda world: {"token": world.token["id"]}),
     "join-mesh": Request("join-mesh", lambda world: {"token": world.token["token"]}),
     "root-forget": Request("root-forget"),
@@ -135,6 +140,7 @@ def _seen_by(host: Member) -> dict[str, object]:
         "devices on disk": _devices_on_disk(host),
         "names": _columns(host.dashboard.names(view).listed()["names"], "name", "target"),
         "rules": (rules["text"], rules["trial_until"] is not None, rules["gone"]),
+        "reaches": rules["reaches"],
         "ipv4": (str(network.network), network.for_all),
         "admins": _columns(admins["admins"], "name"),
         "has the root key": admins["root"],

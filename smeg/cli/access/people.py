@@ -19,7 +19,7 @@ from smeg.commands.values import NEVER
 @mesh_argument
 @with_settings
 def owners(settings: CliSettings, mesh: str) -> None:
-    """List people with their machines, invitations, next expiry and reach.
+    """List people with their machines, invitations, expiry and reach.
 
     A machine gets its owner from --owner, or by single sign-on: see `smeg-cli manual sso`.
     """
