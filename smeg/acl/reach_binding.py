@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import orjson
@@ -17,6 +17,8 @@ from smeg.acl.users import owner_ids
 from smeg.crdt.inventory import Inventory
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.errors import LocalError, Problem
+from smeg.model.settings.dns_records import SubnetHost
+from smeg.model.settings.owners import owner_of
 from smeg.model.settings.reaches import ReachItem
 from smeg.util.replacing import replace
 
@@ -35,6 +37,7 @@ def bind_reach(inventory: Inventory, owner_id: str, wanted: Sequence[Reach], mes
     rules = rules_of(inventory.facts.settings.rules.setting)
     groups = rules.rules.groups if rules.rules is not None else {}
     names = dict.fromkeys(each.destination for each in wanted)
+    _refuse_misread_ports(inventory, wanted, meshes)
 
     bound = {name: ReachItem(name) for name in names if name in groups}
     bound |= {name: _other_mesh(name, inventory.facts.mesh, meshes) for name in names if name.startswith(_MESH)}
@@ -43,7 +46,8 @@ def bind_reach(inventory: Inventory, owner_id: str, wanted: Sequence[Reach], mes
     others = [name for name in names if name not in bound]
     checked = _check_as_rule(inventory, others, rules)
     if checked.mistakes:
-        raise LocalError("bad-rules", "\n".join(message for _, message in checked.mistakes), _HINT)
+        hint = "; ".join((_HINT, *_record_hints(inventory, others)))
+        raise LocalError("bad-rules", "\n".join(message for _, message in checked.mistakes), hint)
     bound |= {name: _bound_like_rule(name, checked.signed) for name in others}
 
     items = frozenset(replace(bound[each.destination], port=port) for each in wanted for port in _ports(each))
@@ -72,6 +76,36 @@ def without_items(items: frozenset[ReachItem], unwanted: Mapping[str, Reach], ho
         message = f"nothing was changed: {split[wider]} is only a part of {wider}"
         raise LocalError("bad-argument", message, f"revoke {wider}, then grant what may stay")
     return BoundReach(items - removed, warnings)
+
+
+def _refuse_misread_ports(inventory: Inventory, wanted: Sequence[Reach], meshes: Mapping[str, str]) -> None:
+    """Raises `LocalError` for `user:8000` if a machine is called `user`, and no person `8000`. Likewise for `tag:`."""
+    entities = known_entities(inventory.facts)
+    machines = {entity.name for entity in entities}
+    existing = {_SELF, *(_MESH + name for name in meshes.values())}
+    for entity in entities:
+        existing |= {f"site:{entity.site}", *(f"tag:{tag}" for tag in entity.tags)}
+        if owner := owner_of(entity.tags):
+            existing.add(USER + owner.name)
+
+    for name in (each.destination for each in wanted if not each.ports and each.destination not in existing):
+        keyword, _, port = name.partition(":")
+        item = ReachItem(keyword, port=port)
+        if port and keyword in machines and services_of(item):
+            hint = f"nothing was changed; for that port of the machine {keyword}, give --reach '{item}'"
+            raise LocalError("bad-rules", f"{name}: there is no {keyword} called {port}", hint)
+
+
+def _record_hints(inventory: Inventory, names: Collection[str]) -> Iterator[str]:
+    """The target of each name that is a DNS record. A reach cannot follow a record, which may be changed later."""
+    records = inventory.facts.settings.dns_records.labels
+    members = inventory.members.members
+    for name in names:
+        target = records[name].target if name in records and records[name].is_exact else None
+        if isinstance(target, SubnetHost):
+            yield f"{name} is a DNS record, so give its address {target.address}"
+        elif target is not None and target in members:
+            yield f"{name} is a DNS record, so give its member {members[target].record.name}"
 
 
 def _check_as_rule(inventory: Inventory, names: Collection[str], in_force: SignedRules) -> CheckedRules:

@@ -37,7 +37,7 @@ class HistoryEntry(Struct, frozen=True):
     ephemeral: bool = False
     """Whether the entry is garbage-collected along with an ephemeral member or an expired token."""
     name: str = ""
-    """The name of the device, if `about` is the key of one."""
+    """The name of the subject, if that is a device or a person."""
     device: bytes = b""
     device_name: str = ""
     tags: frozenset[str] | None = None

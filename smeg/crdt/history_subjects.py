@@ -42,6 +42,9 @@ class Subjects:
         self._namesakes = Counter(owner.name for owner in known)
 
     def of(self, entry: HistoryEntry) -> HistorySubject:
+        is_about_person = bool(entry.name) and not entry.device
+        if is_about_person:
+            return {"subject": entry.name, "owner": entry.name, "summary": self._summary(entry, entry.name)}
         owner = owner_of(entry.tags) if entry.tags is not None else self._owner_at(entry)
         title = self._title(owner)
         return {"subject": self._subject(entry, title), "owner": title, "summary": self._summary(entry, title)}

@@ -47,6 +47,10 @@ def codes(answer):
     return [each["code"] for each in answer["warnings"]]
 
 
+def _has_caveat(host, source, destination):
+    return "1.9.0" in host.cli("why", source, destination, "--port", "80").output
+
+
 def run_1_9(host):
     host.kill()
     host.start(protocol=GOSSIP_OF_1_9)
@@ -67,8 +71,8 @@ def test_a_reach_is_granted_and_revoked_item_by_item_and_leaves_the_rules_alone(
     assert "only a part of internet" in ann.refuses(*REVOKE, "internet:https")["message"]
     assert ann.does(*REVOKE, "nas")["reach"] == reach_on(nas) == ["internet"]
     assert ann.view.facts.settings.rules.highest_number == rules
-    changes = [each["detail"] for each in nas.shows("history")["entries"] if each["what"] == "reach-changed"]
-    assert changes[-1] == "priya: internet"
+    changes = [each for each in nas.shows("history")["entries"] if each["what"] == "reach-changed"]
+    assert [changes[-1][each] for each in ("subject", "summary", "detail")] == ["priya", "internet", "priya: internet"]
 
 
 def test_each_kind_of_destination_is_shown_as_revoke_takes_it(world):
@@ -102,6 +106,22 @@ def test_mistakes_change_nothing(world):
     assert ann.refuses("grant", "--owner", "bo", "--reach", "nas")["code"] == "unknown-owner"
     ann.does("grant", "nas", "--owner", "bo")
     assert ann.refuses("grant", "--owner", "bo", "--reach", "nas")["code"] == "not-a-guest"
+
+
+def test_the_refusal_of_a_dns_record_names_its_target(world):
+    ann, _ = world.hosts
+    ann.does("name", "add", "wiki", "nas")
+    assert ann.refuses(*GRANT, "wiki:80")["hint"].endswith("wiki is a DNS record, so give its member nas")
+
+
+@pytest.mark.parametrize("name", ["user", "tag", "site", "mesh"])
+def test_a_port_of_a_machine_that_is_called_like_a_keyword_needs_brackets(world, name):
+    ann, _ = world.hosts
+    ann.add_device(name)
+    item = f"[{name}]:8000"
+    assert item in ann.refuses(*GRANT, f"{name}:8000")["hint"]
+    assert ann.does(*GRANT, item)["reach"] == [item]
+    assert ann.does(*REVOKE, item)["reach"] == []
 
 
 def test_of_two_admins_changes_additions_add_up_and_a_removal_wins(world):
@@ -189,8 +209,14 @@ def test_a_member_of_1_9_is_a_problem_only_while_it_would_not_limit_guests_as_ot
     ann.does(*GRANT, "nas")
     run_1_9(old)
     assert findings(ann)["feature-not-enforced"].endswith("do not limit guests and ignore the reach of guests: nas")
+    status = ann.cli("rules", "status")
+    assert (status.exit_code, "cannot" in status.output, "nas runs 1.9.0" in status.output) == (3, True, True)
+    assert not _has_caveat(ann, ann.name, "nas")
+    assert not _has_caveat(ann, "phone", ann.name)
     ann.does(*REVOKE, "nas")
     for source, is_healthy in (("all", False), ("non-guests", True), ("tag:staff", True)):
         ann.do("rules-apply", text=f"allow: [{{from: {source}}}]")
         world.run(2)
         assert ("feature-not-enforced" not in findings(ann)) == is_healthy, source
+        assert ann.cli("rules", "status").exit_code == (0 if is_healthy else 3), source
+        assert _has_caveat(ann, "phone", "nas") != is_healthy, source

@@ -56,6 +56,7 @@ def test_a_list_in_an_answer_is_neither_left_out_nor_null(command: Command[Any, 
         name
         for name, field in all_fields(command.answer)
         if list in map(get_origin, (field.type, *get_args(field.type)))
+        and get_origin(field.type) is not dict  # Its arguments are the types of its items, not alternatives.
         and (field.is_required, get_origin(field.type)) != (True, list)
     ]
     assert optional == []

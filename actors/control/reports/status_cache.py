@@ -343,7 +343,7 @@ class StatusCache:
         found += self.names(view).notes()
         found += map(view.with_admin_hint, path_problems(view, self.node, now, self.policy))
         found += map(view.with_admin_hint, unsupported_members(view, self.node, now))
-        found += map(view.with_admin_hint, unenforced_features(view, self.node, now))
+        found += map(view.with_admin_hint, unenforced_features(view, now))
 
         forbidden_exit = forbidden_exit_problem(view, self.node, needs_dns=not self.policy.local_names)
         if forbidden_exit is not None:

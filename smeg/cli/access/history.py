@@ -42,7 +42,7 @@ _SENTENCES = {
     "rules-changed": "{signer} changed the access rules",
     "ipv4-changed": "{signer} changed the IPv4 setting",
     "tags-changed": "{signer} set the tags of {subject}",
-    "reach-changed": "{signer} set the reach of a guest",
+    "reach-changed": "{signer} set the reach of {subject}",
     "limit-changed": "{signer} changed the access of {subject}",
     "names-changed": "{signer} changed a DNS record",
     "device-evicted": "{signer} evicted the device {subject}",

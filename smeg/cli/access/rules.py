@@ -364,9 +364,15 @@ def status(settings: CliSettings, mesh: str) -> int:
     """
     result = settings.ask(RULES({"mesh": mesh}))
     settings.show(result, _show_status)
-    lagging = any(row["state"] in ("not yet", "cannot") for row in result["members"])
-    is_unhealthy = (result["text"] is not None and lagging) or _without_tunnels(result)
-    return UNHEALTHY if is_unhealthy else 0
+    is_failing = any(row["state"] in ("not yet", "cannot") for row in _lagging(result))
+    return UNHEALTHY if is_failing or _without_tunnels(result) else 0
+
+
+def _lagging(result: RulesInForce) -> list[EnforcingMember]:
+    """Empty if the mesh has neither rules nor guests, and so nothing to enforce."""
+    if result["text"] is None and not result["limits_guests"]:
+        return []
+    return [row for row in result["members"] if row["state"] != "enforced"]
 
 
 def _without_tunnels(result: RulesInForce) -> list[EnforcingMember]:
@@ -382,6 +388,7 @@ def _show_status(result: RulesInForce) -> None:
         print_labelled("note", NO_RULES, "yellow")
         _show_conflict(result)
         _show_guests(result)
+        _show_lagging(result)
         return
 
     rows = result["members"]
@@ -403,9 +410,11 @@ def _show_status(result: RulesInForce) -> None:
     for spoofing_warning in result["unproven"]:
         print_labelled("note", spoofing_warning, "yellow")
     _show_guests(result)
+    _show_lagging(result)
 
-    lagging = [row for row in rows if row["state"] != "enforced"]
-    if lagging:
+
+def _show_lagging(result: RulesInForce) -> None:
+    if lagging := _lagging(result):
         show_rows(lagging, {"NAME": "name", "STATE": "state", "VERSION": "version", "PROBLEM": "problem"}, ("PROBLEM",))
 
 

@@ -21,6 +21,8 @@ from smeg.model.settings.tag_merging import MergedTags, merge
 PREFIX = "reach:"
 MAX_ITEMS = 64
 """The limit for one person."""
+_KEYWORDS = "tag", "site", "mesh", "user"
+"""A machine with such a name needs brackets before a port, because `user:80` is a person."""
 _ALL_PORTS = "*"
 _UNBOUND = "-"
 _BOUND = "="
@@ -47,7 +49,7 @@ class ReachItem(Struct, frozen=True, order=True):
         if not self.port:
             return name
         is_ipv6 = ":" in name and "/" in name
-        return f"[{name}]:{self.port}" if is_ipv6 else f"{name}:{self.port}"
+        return f"[{name}]:{self.port}" if is_ipv6 or name in _KEYWORDS else f"{name}:{self.port}"
 
 
 def setting_name(owner_id: str) -> str:

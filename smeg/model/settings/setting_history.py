@@ -37,7 +37,7 @@ class HistoryLine(Struct, frozen=True):
     subject: bytes = b""
     """The key of the line's subject: a member's or device's key, or a token's hash prefix. Empty for the mesh."""
     name: str = ""
-    """The name of the subject, if that is a device."""
+    """The name of the subject, if that is a device or a person."""
     time_and_number: tuple[int, int] | None = None
     """The Unix time and the version number to show instead of those of `signed_version`, which may be later."""
     device: bytes = b""
@@ -86,7 +86,8 @@ def reach_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterato
     for each in versions:
         if person := reaches.person_in(each.name):
             items = reaches.as_texts(reaches.items_in(signed_tags(each.value)))
-            yield HistoryLine(each, f"{person}: {', '.join(items) or 'nothing'}")
+            summary = ", ".join(items) or "nothing"
+            yield HistoryLine(each, f"{person}: {summary}", name=person, summary=summary)
 
 
 def dns_record_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:

@@ -13,6 +13,7 @@ from operator import or_
 
 from actors.control.reports.access.connection_check import ConnectionCheck, find_hosts
 from actors.control.reports.shared.mesh_view import MeshView
+from actors.control.reports.status.features_of_2_0 import faults_of_1_9, faulty_members
 from actors.control.reports.status.unsupported_members import unsupported_effect
 from smeg.acl.absent_hosts import expired_hosts, with_absent_hosts
 from smeg.acl.access import Access, indexes
@@ -99,7 +100,7 @@ class RulesReport:
             "signed": original.at if original is not None else None,
             "by": self._signer(original.by) if original is not None else "",
             "trial_until": signed.until or None,  # When unconfirmed rules roll back.
-            "members": self._enforcement_rows(signed),
+            "members": self._enforcement_rows(signed, self._faults()),
             "phones": sum(entity.kind is Kind.DEVICE for entity in entities),  # All devices, not only phones.
             "unproven": unproven,
             "gone": stale_names(signed, (*entities, *expired)),  # Names that are bound to former members.
@@ -138,15 +139,21 @@ class RulesReport:
         founders = [each.record.name for each in self._view.table.values() if is_founder(each.certified, issuer)]
         return founders[0] if len(founders) == 1 else "an admin"
 
-    def _enforcement_rows(self, signed: SignedRules) -> list[EnforcingMember]:
-        return [self._enforcement_row(key, signed) for key in self._view.table]
+    def _faults(self) -> dict[NodeKey, str]:
+        """For each member that does not treat guests as the mesh demands now, a sentence with the reason."""
+        names = faulty_members(self._view)
+        faults = faults_of_1_9(self._view) if names else ""
+        return {key: f"{name} runs 1.9.0, and such members {faults}; upgrade it" for key, name in names.items()}
 
-    def _enforcement_row(self, key: NodeKey, signed: SignedRules) -> EnforcingMember:
+    def _enforcement_rows(self, signed: SignedRules, faults: Mapping[NodeKey, str]) -> list[EnforcingMember]:
+        return [self._enforcement_row(key, signed, faults.get(key, "")) for key in self._view.table]
+
+    def _enforcement_row(self, key: NodeKey, signed: SignedRules, fault: str) -> EnforcingMember:
         """Whether a member enforces the newest rules."""
         member = self._view.table[key]
         current = self._current
         report = read_report(self._view.facts.annexes.get(key, {}))
-        version, problem = report.version, report.problem
+        version, problem = report.version, report.problem or fault
         if is_unsupported(member.record.protocol):
             problem = f"its version from before 1.9.0 {unsupported_effect(signed)}; upgrade it"
 
@@ -221,7 +228,8 @@ class RulesReport:
 
     def _without_effect(self, proposed: SignedRules) -> CheckedRules:
         """The answer for rules that change nothing, and about whose text there is nothing to say."""
-        members = self._enforcement_rows(proposed) if proposed.text is not None else []
+        # The present faults are left out, because the proposed rules may end them.
+        members = self._enforcement_rows(proposed, faults={}) if proposed.text is not None else []
         return {
             "outdated": None,
             "mistakes": [],
@@ -260,6 +268,7 @@ class RulesReport:
             expired,
             self._view.facts.annexes,
             self._view.facts.settings.service_addresses.values(),
+            self._faults(),
         )
         version = self._current.version if self._current is not None and signed.text is not None else 0
         verdicts = [check.answer(one, other, port, resolve) for one in sources for other in destinations]

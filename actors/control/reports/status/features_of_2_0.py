@@ -45,15 +45,23 @@ _FEATURES: tuple[tuple[Callable[[MeshView], bool], str], ...] = (
 """Whether a mesh uses a feature, and the fault of members with 1.9.0 if it does."""
 
 
-def unenforced_features(view: MeshView, own: NodeKey, now: float) -> Iterator[Problem]:
+def faults_of_1_9(view: MeshView) -> str:
+    """The faults that members with 1.9.0 have in this mesh, as a predicate in the plural. Empty if there are none."""
+    return " and ".join(fault for is_used, fault in _FEATURES if is_used(view))
+
+
+def faulty_members(view: MeshView) -> dict[NodeKey, str]:
+    """The names of the other running members that have the `faults_of_1_9`."""
+    outdated = (member for member in view.table.values() if runs_1_9(member.record.protocol))
+    running = (member for member in outdated if member.key not in view.pruned and member.key not in view.down)
+    names = {member.key: member.record.name for member in running if member.key != view.own}
+    return names if names and faults_of_1_9(view) else {}
+
+
+def unenforced_features(view: MeshView, now: float) -> Iterator[Problem]:
     """Says nothing while the states of members are still unknown after a start. `now` is in monotonic seconds."""
     if view.members is None or not view.has_contact or now < view.first_contact_at + SETTLE_SECONDS:
         return
-    faults = [fault for is_used, fault in _FEATURES if is_used(view)]
-    if not faults:
-        return
-    outdated = (member for member in view.table.values() if runs_1_9(member.record.protocol))
-    running = (member for member in outdated if member.key not in view.pruned and member.key not in view.down)
-    if names := first_few(member.record.name for member in running if member.key != own):
-        message = f"these members of {view.name} run 1.9.0, so they {' and '.join(faults)}: {names}"
+    if names := first_few(faulty_members(view).values()):
+        message = f"these members of {view.name} run 1.9.0, so they {faults_of_1_9(view)}: {names}"
         yield FEATURE_NOT_ENFORCED.problem(message, mesh=view.name)
