@@ -49,6 +49,8 @@ def exported(tmp_path_factory: pytest.TempPathFactory) -> tuple[Mapping[str, Any
         (first, "grant", {"node": "host3", "tags": ["prod"]}),
         (second, "rules-apply", {"text": "allow: [{from: all}]"}),
         (first, "grant", {"node": "host3", "revoke": True, "exit": True, "prefixes": ["::/0"]}),
+        (first, "grant", {"node": "host3", "owner": "priya", "tags": ["guest"]}),
+        (first, "grant-reach", {"owner": "priya", "reach": ["host2:ssh"]}),
     ):
         world.run(2.0)
         admin.do(command, **arguments)
@@ -78,6 +80,8 @@ def test_each_change_has_one_line_with_its_signer(exported: tuple[Mapping[str, A
         ("tags-changed", "host3", "host1", "tags: prod"),
         ("rules-changed", "host2", "host2", "version 1"),
         ("limit-changed", "host3", "host1", "no end, no exit node, no subnets"),
+        ("tags-changed", "host3", "host1", "tags: guest, prod, user--priya"),
+        ("reach-changed", "priya", "host1", "priya: host2:ssh"),
     ]
     assert {what for what, *_ in lines(history)} == EVENTS, "a kind of setting is not tested"
     assert verify_history(file, None) == ({**history, "documents": []}, 0)

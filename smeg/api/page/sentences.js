@@ -49,6 +49,7 @@ const CHANGES = {
   "rules-changed": ["BY changed the access rules"],
   "ipv4-changed": ["BY changed the IPv4 setting"],
   "tags-changed": ["BY changed the tags of NAME"],
+  "reach-changed": ["BY changed the reach of NAME"],
   "limit-changed": ["BY changed the access of NAME"],
   "names-changed": ["BY changed a DNS record"],
   "device-evicted": ["BY evicted the device NAME", "bad"],
