@@ -24,7 +24,7 @@ def check_reach(context: MeshContext, owner_id: str, texts: Sequence[str], meshe
 
 
 def end_stale_reach(context: MeshContext, owner_id: str) -> tuple[bytes, ...]:
-    """End the reach of a person whose access has ended, before a machine is given to a person of that name."""
+    """End the reach of a person whose access has ended, so that a new one replaces it."""
     if not current_reach(context, owner_id) or _has_access(context, owner_id):
         return ()
     return sign_items(context, owner_id, frozenset())

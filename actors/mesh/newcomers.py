@@ -1,7 +1,7 @@
 """Decides the tags, the role and the expiry of a *newcomer*: the machine that an invitation or `device add` admits.
 
 If all machines and open invitations of its owner are guests, the newcomer *inherits*: it is a guest and a client, with
-her latest expiry. A role or an expiry in the request wins.
+her latest expiry. A role or an expiry in the request wins. A person who has nothing left but a reach is a guest too.
 
 Nothing here widens a reach. `smeg/client/guests.py` does that as a command's last step, so that a failure leaves none.
 """
@@ -50,8 +50,8 @@ class _Access(NamedTuple):
     """One of a person's machines or open invitations."""
 
     is_guest: bool
-    ends: int
-    """In seconds since 1970, or `NEVER`."""
+    ends: int | None
+    """In seconds since 1970, or `NEVER`. None if it is no longer known."""
 
 
 class Newcomer(NamedTuple):
@@ -106,9 +106,9 @@ def plan_newcomer(
 
 
 def end_replaced_reach(context: MeshContext, request: NewcomerOptions) -> tuple[bytes, ...]:
-    """Sign the end of a stale reach, before the newcomer revives it. Only a known person without `reach` keeps hers."""
+    """Sign the end of a reach that the request's `reach` replaces, before the newcomer revives it."""
     owner = request.get("owner")
-    if not owner or ("reach" not in request and _access_of_owner(context, request)):
+    if not owner or "reach" not in request:
         return ()
     return end_stale_reach(context, owner_tag(owner))
 
@@ -131,7 +131,7 @@ def check_newcomer(context: MeshContext, request: CheckNewcomerRequest) -> Chang
         return Change(response=response)
 
     id_ = owner_tag(owner)
-    items = current_reach(context, id_) if owned else frozenset()
+    items = current_reach(context, id_)
     if "reach" in request:
         items, warnings = check_reach(context, id_, request["reach"], request.get("meshes", {}))
         response["uses_exit"] = any(read_reach(each).destination == INTERNET for each in request["reach"])
@@ -167,13 +167,17 @@ def _requested_restriction(context: MeshContext, request: NewcomerOptions) -> Re
 
 
 def _inherited_restriction(context: MeshContext, request: NewcomerOptions, owned: list[_Access]) -> Restriction:
-    latest = max(each.ends for each in owned)
+    hint = "say how long the new machine has access, as in --lasts 30d or --lasts never"
+    latest = max((each.ends for each in owned if each.ends is not None), default=None)
+    if latest is None:
+        message = f"the guest {request['owner']} has a reach, but no machine whose expiry the new one could get"
+        raise LocalError("lasts-needed", message, f"{hint}; for another person, first run `smeg-cli evict-owner`")
     if latest == NEVER:
         return NO_RESTRICTION
     now = context.setting_signer.mesh_time()
     if latest <= now:
         message = f"the access of the guest {request['owner']} expired on {utc_text(latest)}"
-        raise LocalError("lasts-needed", message, "say how long the new machine has access, as in --lasts 30d")
+        raise LocalError("lasts-needed", message, hint)
     return Restriction(ends=latest, since=now)
 
 
@@ -193,8 +197,14 @@ def _access_of_owner(context: MeshContext, request: NewcomerOptions) -> list[_Ac
 
     current = [_access(inventory, each) for each in machines if not each.state.is_departed]
     current += (_Access(GUEST in token.tags, token.ends or NEVER) for token in tokens)
-    # A guest who replaces her only machine stays a guest.
-    return current or [_access(inventory, each) for each in machines]
+    if current:
+        return current
+
+    # A guest who replaces her only machine stays a guest. If that was evicted, only her reach tells that she is one.
+    departed = [_access(inventory, each) for each in machines]
+    if current_reach(context, id_) and not _are_all_guests(departed):
+        return [_Access(is_guest=True, ends=None)]
+    return departed
 
 
 def _machines_of(inventory: Inventory, id_: str) -> list[Entry]:
@@ -209,7 +219,7 @@ def _access(inventory: Inventory, entry: Entry) -> _Access:
         return _Access(is_guest, ends)
     peer = inventory.nodes.get(entry.peer)
     of_peer = _access(inventory, peer) if peer is not None else _Access(is_guest=False, ends=NEVER)
-    return _Access(is_guest or of_peer.is_guest, min(ends, entry.device.expires, of_peer.ends))
+    return _Access(is_guest or of_peer.is_guest, min(ends, entry.device.expires, of_peer.ends or NEVER))
 
 
 def _unlimited_machines(context: MeshContext, id_: str) -> Iterator[Problem]:

@@ -1,8 +1,10 @@
-"""Declares `--reach` of `smeg-cli invite` and `device add`."""
+"""Declares `--reach` of `smeg-cli invite` and `device add`, and reports its effect."""
 
 from __future__ import annotations
 
 import click
+
+from smeg.cli.program import report
 
 reach_option = click.option(
     "--reach", multiple=True, metavar="NAME[:PORTS]",
@@ -10,3 +12,7 @@ reach_option = click.option(
 )  # fmt: skip
 ignored_yes_option = click.option("--yes", is_flag=True, hidden=True, expose_value=False)
 """Scripts may give it, although these commands ask nothing about a reach."""
+
+
+def report_reach(owner: str | None, reach: list[str]) -> None:
+    report("note", f"the guest {owner} may reach {' and '.join(reach)}")

@@ -18,7 +18,7 @@ from smeg.client.device_file_names import SPARE_SUFFIX, file_name
 from smeg.client.device_peers import DevicePeer, choose_peer
 from smeg.client.device_plan import FilePlan, plan_files
 from smeg.client.device_warnings import endpoint_warnings, notes, other_warnings
-from smeg.client.guests import add_reach, check_newcomer
+from smeg.client.guests import add_reach, check_newcomer, subnets_for_renewal
 from smeg.client.inviting import may_be_admin
 from smeg.client.polling import poll_for
 from smeg.client.rules_wait import await_guests_left_out
@@ -140,7 +140,8 @@ def new_device(
         peer = choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
     with peer.parsing():
         plan = replace(_plan(peer, options, renew), must_resolve_offline=must_resolve_offline)
-        plan, unrouted = _with_routes(plan, parse_networks(checked["subnets"]))
+        subnets = subnets_for_renewal(ask, options, plan.device.get("wireguard")) if renew else checked["subnets"]
+        plan, unrouted = _with_routes(plan, parse_networks(subnets))
         if is_android:
             plan = plan.for_android()
         private_key, arguments = _request_with_key(options, plan, public_key)
@@ -159,7 +160,7 @@ def new_device(
             files = _build_files(plan, added, private_key)
         files["warnings"] += unrouted
         files["remarks"] += [*unrouted, *spare_remarks]
-        _add_remarks(files, [*checked["warnings"], *added.get("access_warnings", ())])
+        _add_remarks(files, [*checked["warnings"], *added["access_warnings"]])
         if "ends" in added:
             files["ends"] = added["ends"]
         if added.get("guest"):

@@ -52,8 +52,8 @@ class DeviceAccess(TypedDict):
     """Whether the device is new, or was renewed on another peer, and has the tag `guest`."""
     ends: NotRequired[int]
     """When the access of a new device ends, in seconds since 1970, unless it is permanent."""
-    access_warnings: NotRequired[list[ProblemRow]]
-    """For a new device, like the `warnings` of a new token."""
+    access_warnings: list[ProblemRow]
+    """For a new device, like the `warnings` of a new token. Otherwise empty."""
 
 
 class AddedDevice(_ChangedDevice, DeviceAccess):

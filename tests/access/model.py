@@ -190,9 +190,12 @@ class Model:
         return [*present, *tokens] or machines
 
     def inherited_expiry(self, owner):
-        """The expiry of her next machine. None unless that is a guest because all her others are."""
+        """The expiry of her next machine. None unless that is a guest. If only her reach says so, it is in the past."""
         owned = self.owned_by(owner)
-        return max(each.ends for each in owned) if owned and all(each.is_guest for each in owned) else None
+        if owned and all(each.is_guest for each in owned):
+            return max(each.ends for each in owned)
+        is_current = any(isinstance(each, Token) or self.listing(each) in ("shown", "forgotten") for each in owned)
+        return -inf if self.reaches.get(owner) and not is_current else None
 
     def has_access(self, owner):
         """Whether she has an unexpired machine or an open invitation."""
@@ -334,8 +337,8 @@ class Model:
                 self.evict(guest)
 
     def add_reach(self, owner, items):
-        """Call this before her new machine is added. A later person of her name inherits nothing."""
-        kept = self.reaches.get(owner, set()) if self.has_access(owner) else set()
+        """Call this before her new machine is added. Items replace the reach of a person without access."""
+        kept = self.reaches.get(owner, set()) if self.has_access(owner) or not items else set()
         self.reaches[owner] = kept | set(items)
 
     def evict_owner(self, owner):

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from actors.mesh.devices.remote_protocol import decode_reply
 from smeg.acl.services import read_service
 from smeg.api import devices, invitations
 from smeg.api.guests import check_guest
@@ -139,12 +140,52 @@ def test_the_reach_of_a_person_whose_access_has_ended_is_replaced(world):
     admin = world.hosts[0]
     admin.does(*INVITE, "--lasts", "1m")
     world.run(70)
-    admin.does("invite", "--owner", "priya", "--reach", "nas:80")
+    admin.does("invite", "--owner", "priya", "--reach", "nas:80", "--lasts", "1d")
     assert reach(admin) == ["nas:80"]
 
-    admin.does("cancel-token", admin.shows("list-tokens")["tokens"][0]["id"])
-    admin.does("invite", "--owner", "priya", "--tag", "guest")
-    assert reach(admin) == []
+
+def test_a_guest_whose_only_machine_is_evicted_stays_one_and_keeps_her_reach(world):
+    admin, _, laptop = world.hosts
+    world.hire(laptop, *INVITE[1:], "--lasts", "30d")
+    admin.does("evict", laptop.name, "--yes")
+    for command in (("invite", "--owner", "priya"), INVITE, ("device", "add", "phone", "--owner", "priya")):
+        assert refusal(admin, *command)["code"] == "lasts-needed"
+
+    admin.does("invite", "--owner", "priya", "--lasts", "7d")
+    (token,) = admin.shows("list-tokens")["tokens"]
+    assert ("guest" in token["tags"], token["role"], reach(admin)) == (True, "client", ["nas:ssh"])
+
+
+def test_her_reach_stays_when_her_only_machine_is_given_back_to_her(world):
+    admin, _, laptop = world.hosts
+    world.hire(laptop, *INVITE[1:])
+    for command in ("revoke", "grant"):
+        admin.does(command, laptop.name, "--owner", "priya")
+    assert reach(admin) == ["nas:ssh"]
+
+
+def test_a_new_device_says_what_the_guest_may_reach(admin):
+    done = admin.cli("device", "add", "phone", "--public-key", admin.new_key(), *INVITE[1:])
+    assert "the guest priya may reach nas:ssh" in done.stderr
+
+
+@pytest.mark.parametrize("peer", [(), ("--peer", "nas")])
+def test_the_file_of_a_renewed_device_follows_her_reach(admin, peer):
+    add_phone(admin, *INVITE[1:], *peer)
+    admin.does("grant", "--owner", "priya", "--reach", "192.168.7.0/24:443", "--reach", "[fc00:7::/64]:443")
+    renewed = admin.does("device", "renew", "phone", "--public-key", admin.new_key())
+    for subnet in ("192.168.7.0/24", "fc00:7::/64"):  # Nobody shares them.
+        assert any(f"cannot route {subnet}" in each for each in renewed["warnings"])
+
+
+def test_a_peer_need_not_send_warnings_about_access(world, monkeypatch):
+    def decode_as_from_1_9(body):
+        return {name: value for name, value in decode_reply(body).items() if name != "access_warnings"}
+
+    monkeypatch.setattr("actors.mesh.devices.remote_protocol.decode_reply", decode_as_from_1_9)
+    admin = world.hosts[0]
+    assert any("--reach" in each for each in add_phone(admin, "--peer", "nas", "--lasts", "1d")["warnings"])
+    admin.renew_device("phone")
 
 
 def test_without_rules_a_new_temporary_person_needs_a_reach(admin, daemon):

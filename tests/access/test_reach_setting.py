@@ -161,14 +161,14 @@ def test_the_eviction_of_a_guest_ends_a_reach_that_another_admin_grants_meanwhil
 
 
 @pytest.mark.parametrize("commands", [["evict-owner priya"], ["evict phone", "evict-owner priya"], ["evict phone"]])
-def test_a_later_person_of_her_name_inherits_nothing(world, commands):
+def test_only_evict_owner_ends_her_reach(world, commands):
     ann, nas = world.hosts
     ann.does(*GRANT, "nas")
     for command in commands:
         ann.does(*command.split(), "--yes")
     assert reach_on(nas) == (None if "evict-owner priya" in commands else ["nas"])
     ann.does("grant", ann.add_device("tablet"), "--owner", "priya", "--tag", "guest")
-    assert reach_on(nas) == []
+    assert reach_on(nas) == ([] if "evict-owner priya" in commands else ["nas"])
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,6 @@ from actors.mesh.command_handlers import method_handles
 from actors.mesh.context import MeshContext
 from actors.mesh.devices.device_identity import change_tags
 from actors.mesh.devices.lost_devices import devices_of
-from actors.mesh.guest_reach import end_stale_reach
 from actors.mesh.lookup import FoundDevice, as_known_node, as_member, find_node_or_device, resolved_tags
 from actors.mesh.member_versions import require_upgraded_members
 from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
@@ -39,7 +38,6 @@ from smeg.model.addressing.ipv4 import parse_mapped, unmapped
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.permission_rows import grant_as_json
 from smeg.model.settings import restrictions, tags
-from smeg.model.settings.owners import is_owner_id
 from smeg.problems.clock_check import utc_text
 from smeg.util.notation import first_few
 from smeg.util.replacing import replace
@@ -171,9 +169,9 @@ def grant_to_device(
     is_revocation = arguments.get("revoke") is True
     requested = resolved_tags(context, arguments)
     held = tags.tags_of_device(peer, device, context.facts.settings.merged_states)
-    ended_reach = () if is_revocation else _prepare_new_tags(context, requested - held)
+    if not is_revocation:
+        _check_new_tags(context, requested - held)
     documents, all_tags = change_tags(context, peer, device, requested, is_revocation)
-    documents += ended_reach
     if restricting.changes_end(arguments):
         setting = restrictions.device_setting_name(device)
         documents += restricting.sign_restriction(context, setting, before, restriction)
@@ -221,18 +219,16 @@ def _retag_member(context: MeshContext, member: Member, arguments: GrantRequest)
     after = tags.apply_change(before.tags, requested, arguments.get("revoke") is True)
     if not requested or (after == before.tags and not before.overruled):
         return (), sorted(after)
-    ended_reach = _prepare_new_tags(context, after - before.tags)
+    _check_new_tags(context, after - before.tags)
     value = before.next_value(after, member.certified.joined_with)
     state = context.directory.setting(tags.member_setting_name(member.key))
-    return context.setting_signer.sign_change(state, lambda _: value).documents + ended_reach, sorted(after)
+    return context.setting_signer.sign_change(state, lambda _: value).documents, sorted(after)
 
 
-def _prepare_new_tags(context: MeshContext, added: frozenset[str]) -> tuple[bytes, ...]:
-    """The documents that keep a new owner from inheriting a namesake's reach. Raises `LocalError` if the tags make a
-    guest whom some member would not limit."""
+def _check_new_tags(context: MeshContext, added: frozenset[str]) -> None:
+    """Raises `LocalError` if the tags make a guest whom some member would not limit."""
     if tags.GUEST in added:
         require_upgraded_members(context.directory, "a guest")
-    return tuple(each for owner_id in filter(is_owner_id, added) for each in end_stale_reach(context, owner_id))
 
 
 def changed_grant(before: Grant, arguments: GrantRequest) -> Grant:

@@ -227,6 +227,7 @@ class DeviceCommands:
             "expires": new.expires,
             "endpoints": [str(endpoint) for endpoint in publisher.record.wireguard],
             "remarks": [],
+            "access_warnings": [],
             "changed": True,
         }
 

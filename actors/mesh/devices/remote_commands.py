@@ -174,13 +174,13 @@ class RemoteCommands(Behaviour):
 
     def _complete(self, call: _Call) -> list[Message]:
         try:
-            documents, access = self._sign_for_new_key(call) if call.has_new_key else ((), commands.DeviceAccess())
+            documents, access = self._sign_for_new_key(call) if call.has_new_key else ((), None)
         except LocalError as error:
             message = f"{call.peer_name} has the new key, but its tags, expiry and rules were not signed: {error}"
             hint = "remove the device with `smeg-cli device remove`, and add it again"
             return self._fail(call, Problem(error.problem.code, message, hint))
         del self._calls[call.request.id]
-        result = {**(call.result or {}), **access}
+        result = {**(call.result or {}), **(access or {})}
         response = commands.PeerResponse(result=result, changed=result.get("changed", False))
         self._context.committer.commit(Change(documents=documents, response=response, retry=True), call.reply_to)
         return []
@@ -195,7 +195,7 @@ class RemoteCommands(Behaviour):
 
         new_tags = resolved_tags(context, call.arguments)
         old_tags = tags_of_device(peer, call.renewed, context.facts.settings.merged_states)
-        access = commands.DeviceAccess(guest=True) if GUEST in old_tags | new_tags else commands.DeviceAccess()
+        access = commands.DeviceAccess(guest=GUEST in old_tags | new_tags, access_warnings=[])
         return carry_over(context, call.renewed, new, new_tags, peer), access
 
     def _time_out(self, call: _Call, now: float) -> list[Message]:

@@ -21,7 +21,7 @@ from smeg.cli.output import Cell, local_time, show_rows
 from smeg.cli.parameters import TOKEN_ID, Duration, mesh_argument, one_of, output_option
 from smeg.cli.program import report, report_with_hint, show_done, with_settings
 from smeg.cli.qr import print_qr_code
-from smeg.cli.reach import ignored_yes_option, reach_option
+from smeg.cli.reach import ignored_yes_option, reach_option, report_reach
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
 from smeg.client.guests import check_newcomer
@@ -156,7 +156,7 @@ def _explain_access(settings: CliSettings, admission: AdmissionArguments, create
     if "ends" in created and settings.machine_format is None:
         report("note", f"the access ends on {local_time(created['ends'])}; `smeg-cli grant --lasts` extends it")
     if "reach" in admission and settings.machine_format is None:
-        report("note", f"the guest {admission['owner']} may reach {' and '.join(admission['reach'])}")
+        report_reach(admission["owner"], admission["reach"])
     for warning in (*created["warnings"], *default_role_warnings(admission, created)):
         report_with_hint("warning", warning)
 

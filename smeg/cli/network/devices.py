@@ -24,7 +24,7 @@ from smeg.cli.output import Cell, ago, cell_text, local_time, show_rows, size_te
 from smeg.cli.parameters import DEVICE, NODE, mesh_argument, output_option
 from smeg.cli.program import report, shared_options, show_done, show_warning, with_settings
 from smeg.cli.qr import print_qr_code
-from smeg.cli.reach import ignored_yes_option, reach_option
+from smeg.cli.reach import ignored_yes_option, reach_option, report_reach
 from smeg.cli.settings import CliSettings
 from smeg.client.device_file_names import MAX_TUNNEL_NAME, SPARE_SUFFIX, is_valid_file_name
 from smeg.client.devices import NewFiles, locate_device, new_device, remove_device
@@ -199,6 +199,8 @@ def _issue_files(
 
     if is_text_output:
         _report_issued(files, options["mesh"], is_renewal)
+        if reach:
+            report_reach(values["owner"], reach)
         _show_import_hints(files, options["mesh"], paths, as_qr)
 
 
