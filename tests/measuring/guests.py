@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from itertools import count
 from statistics import median
 
 from smeg.documents.keys import wireguard_text
@@ -25,15 +26,18 @@ def measure(size: int) -> Iterator[tuple[str, str]]:
         wait_until_all_alive(peers, MESH)
         admin.call("admin-add", mesh=MESH, node="nas")
         admin.cli("converge", "--wait")
-        seconds = []
+        runners = {"the whole command": admin.cli, "without the start of Python": admin.cli_in_process}
+        seconds = {label: [] for label in runners}
+        visitors = (f"visitor{number}" for number in count())
         for numbers in (range(size // 10), range(size // 10, size)):
             for number in numbers:
                 _add_guest(peers[number % 2], number)
             admin.cli("converge", "--wait")
-            seconds.append(median(_invite(admin, f"visitor{numbers.stop}-{each}") for each in range(ROUNDS)))
-    few, many = seconds
-    figures = f"{few:.2f} s and {many:.2f} s; ratio {many / few:.1f} (goal: at most 2)"
-    yield f"`invite --reach` among {size // 10} and among {size} guests", figures
+            for label, run in runners.items():
+                seconds[label].append(median(_invite(run, next(visitors)) for _ in range(ROUNDS)))
+    for label, (few, many) in seconds.items():
+        figures = f"{few:.3f} s and {many:.3f} s; ratio {many / few:.2f}"
+        yield f"`invite --reach` among {size // 10} and among {size} guests, {label}", figures
 
 
 def _add_guest(peer: Node, number: int) -> None:
@@ -43,8 +47,7 @@ def _add_guest(peer: Node, number: int) -> None:
     peer.call("grant-reach", mesh=MESH, owner=owner, reach=[f"nas:{1000 + number}"])
 
 
-def _invite(admin: Node, owner: str) -> float:
-    """The seconds that the command takes, without the start of Python, which would flatter the ratio."""
+def _invite(run: Callable[..., object], owner: str) -> float:
     began = time.monotonic()
-    admin.cli_in_process("invite", "--owner", owner, "--lasts", "30d", "--reach", "nas:22")
+    run("invite", "--owner", owner, "--lasts", "30d", "--reach", "nas:22")
     return time.monotonic() - began
