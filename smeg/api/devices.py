@@ -153,8 +153,8 @@ def _create_files(
     wants_qr = options.pop("qr", False)
     public_key = options.pop("public_key", None)
     lasts = options.pop("lasts", None)
-    is_android = options.pop("android", False)
-    with new_device(daemon.ask, options, public_key, renew, lasts=lasts, is_android=is_android, reach=reach) as files:
+    options.pop("android", False)
+    with new_device(daemon.ask, options, public_key, renew, lasts=lasts, reach=reach) as files:
         codes: QrFields = {}
         if wants_qr and files["has_private_key"]:
             codes["qr"] = svg(files["configuration"])

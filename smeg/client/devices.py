@@ -54,7 +54,6 @@ from smeg.model.routes.load_balancing import part_of
 from smeg.util.dns_labels import label_or_text
 from smeg.util.domains import DEFAULT_ZONE, without_zone
 from smeg.util.prefixes import Network, parse_networks
-from smeg.util.replacing import replace
 
 GUEST_TAG_SECONDS = 20.0
 """How long a guest's file waits for its peer to have the tag."""
@@ -111,16 +110,13 @@ def new_device(
     renew: bool = False,
     warn: Callable[[list[str]], None] = lambda warnings: None,
     lasts: int | None = None,
-    must_resolve_offline: bool = False,
-    is_android: bool = False,
     reach: list[str] | None = None,
 ) -> Iterator[NewFiles]:
     """Add or `renew` a device, and yield its config files. Without `public_key`, the files hold the only copy of a new
     private key, so a new device is removed again if the `with` block raises.
 
     Before anything is changed, `warn` gets the reasons why the device may be unable to connect. It may raise to abort.
-    `lasts` is an expiry that an admin can extend, in seconds. `must_resolve_offline` asks for a second DNS server.
-    `is_android` leaves that out where it can: see `FilePlan.for_android`.
+    `lasts` is an expiry that an admin can extend, in seconds.
     `reach` is added to that of the owner after the `with` block. A guest's file routes the subnets in her reach, or a
     warning says why it cannot.
     """
@@ -139,11 +135,9 @@ def new_device(
         request = DevicePeersRequest(mesh=mesh, peer=options.get("peer"), spare=options.get("spare"))
         peer = choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
     with peer.parsing():
-        plan = replace(_plan(peer, options, renew), must_resolve_offline=must_resolve_offline)
+        plan = _plan(peer, options, renew)
         subnets = subnets_for_renewal(ask, options, plan.device.get("wireguard")) if renew else checked["subnets"]
         plan, unrouted = _with_routes(plan, parse_networks(subnets))
-        if is_android:
-            plan = plan.for_android()
         private_key, arguments = _request_with_key(options, plan, public_key)
 
     spare_remarks = _spare_peer_remarks(ask, plan)

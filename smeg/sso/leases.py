@@ -140,7 +140,7 @@ class Leases:
         raise LocalError("no-peer", f"no peer can take the device: {reason}", "ask an admin to run `smeg-sso status`")
 
     def _add_with_lease(self, options: DeviceOptions, tags: list[str], lease: int, is_android: bool) -> NewFiles:
-        with new_device(self._ask, options, None, must_resolve_offline=True, is_android=is_android) as files:
+        with new_device(self._ask, options, None) as files:
             self._ask(GRANT({"mesh": self.mesh, "node": files["address"], "tags": tags, "lasts": lease}))
             if GUEST in tags:
                 peer = choose_peer(self._ask, {"mesh": self.mesh, "peer": options.get("peer")})
