@@ -68,8 +68,7 @@ class CreateFilesRequest(DeviceOptions, QrOption):
     lasts: NotRequired[Annotated[int, Constraints("duration", low=1, high=ADMIN_CERTIFICATE_LIFETIME)] | None]
     """Only for a new device, on an admin: how long its access lasts. Unlike `expires`, this can be extended."""
     android: NotRequired[bool]
-    """Whether the device runs Android, which may ignore the first of two DNS servers. Then `dns` defaults to
-    `mesh`."""
+    """Has no effect: the same file suits every system."""
 
 
 class QrFields(QrField):

@@ -232,7 +232,7 @@ class Accounts:
             _log.info("%s has got the token %s", person.name, created["id"])
             return {**response, "token": created["token"]}
 
-    def add_device(self, id_: str, name: str, is_android: bool = False) -> NewFiles:
+    def add_device(self, id_: str, name: str) -> NewFiles:
         if not (label := as_label(name)):
             raise LocalError("bad-argument", "the name needs a Latin letter or a digit", "choose one such as phone")
         # A browser's session outlasts the account, and would undo `evict-owner`.
@@ -240,7 +240,7 @@ class Accounts:
         if answer and answer.code in REJECTIONS:
             raise _signed_out()
         with self._accepted(id_) as (person, policy):
-            files = self.leases.add_device(person, policy, label, is_android)
+            files = self.leases.add_device(person, policy, label)
             _log.info("%s has added the device %s", person.name, label)
             return files
 

@@ -63,8 +63,7 @@ class _Site:
         with suppress_codes("signed-out"):
             session = self._session(visit)
             person, owned = self._accounts.machines(session.person)
-            offers_android = not self._accounts.policy().dns  # The policy's DNS servers overrule that choice.
-            return HTMLResponse(pages.machines(person, owned, self._url, session.csrf, offers_android))
+            return HTMLResponse(pages.machines(person, owned, self._url, session.csrf))
         return HTMLResponse(pages.welcome())
 
     def begin(self, visit: Visit) -> Response:
@@ -125,7 +124,7 @@ class _Site:
 
     def add_device(self, visit: Visit) -> Response:
         person, form = self._form(visit)
-        files = self._accounts.add_device(person, form.get("name", ""), is_android="android" in form)
+        files = self._accounts.add_device(person, form.get("name", ""))
         return HTMLResponse(pages.device(files))
 
     def remove(self, visit: Visit) -> Response:

@@ -106,7 +106,7 @@ class Leases:
             {"mesh": self.mesh, "role": "client", "tags": tags, "lasts": lease, "uses": 1, "expires": CODE_SECONDS},
         )
 
-    def add_device(self, person: Person, policy: Policy, label: str, is_android: bool = False) -> NewFiles:
+    def add_device(self, person: Person, policy: Policy, label: str) -> NewFiles:
         """The file is returned only after the device has its lease."""
         self._check_may_add(person, policy)
         name = f"{person.name}-{label}"
@@ -115,21 +115,21 @@ class Leases:
         if any(row["name"] == name for row in listed["statics"]):
             raise LocalError("name-taken", f"there is a device called {name}", "remove it, or choose another name")
 
-        files = self._place_device(name, tags, policy, is_android)
+        files = self._place_device(name, tags, policy)
         # The apps name a tunnel after its file.
         files["file_name"] = file_name(listed["mesh"]["name"])
         if "spare" in files:
             files["spare_file_name"] = file_name(listed["mesh"]["name"], SPARE_SUFFIX)
         return files
 
-    def _place_device(self, name: str, tags: list[str], policy: Policy, is_android: bool) -> NewFiles:
+    def _place_device(self, name: str, tags: list[str], policy: Policy) -> NewFiles:
         pool = self.device_pool(policy)
         reason = "no suitable one is online"
         for peer in pool.primaries():
             for spare in pool.spares_for(peer):
                 options: DeviceOptions = {**pool.options, "name": name, "peer": peer, "spare": spare}
                 try:
-                    return self._add_with_lease(options, tags, policy.lease, is_android)
+                    return self._add_with_lease(options, tags, policy.lease)
                 except LocalError as error:
                     if error.problem.code not in _PEER_UNFIT:
                         raise
@@ -139,7 +139,7 @@ class Leases:
                         break  # Try the next peer.
         raise LocalError("no-peer", f"no peer can take the device: {reason}", "ask an admin to run `smeg-sso status`")
 
-    def _add_with_lease(self, options: DeviceOptions, tags: list[str], lease: int, is_android: bool) -> NewFiles:
+    def _add_with_lease(self, options: DeviceOptions, tags: list[str], lease: int) -> NewFiles:
         with new_device(self._ask, options, None) as files:
             self._ask(GRANT({"mesh": self.mesh, "node": files["address"], "tags": tags, "lasts": lease}))
             if GUEST in tags:

@@ -26,10 +26,6 @@ _APPS = {
     "Windows": ("https://www.wireguard.com/install/", _IMPORT),
 }
 _AFTER_EXPIRY = "If your access has expired, sign in here again. If this page does not open, turn the tunnel off first."
-_ANDROID_HINT = (
-    "Android needs this to find your network's machines by name. While the server is down or your access has expired, "
-    "the phone then has internet only with the tunnel turned off."
-)
 
 
 def _h(tag: str, *children: Element | str, **attributes: str) -> Element:
@@ -81,7 +77,7 @@ def code(letters: str, url: str) -> str:
     )
 
 
-def machines(person: Person, owned: Sequence[OwnedMachine], url: str, csrf: str, offers_android: bool = True) -> str:
+def machines(person: Person, owned: Sequence[OwnedMachine], url: str, csrf: str) -> str:
     """The page of a person who has signed in: her machines, and how to add one."""
     renewal = "while your account is valid" if person.refresh_token else "only when you sign in"
     if owned:
@@ -92,24 +88,18 @@ def machines(person: Person, owned: Sequence[OwnedMachine], url: str, csrf: str,
     expiry_hint = [_h("p", _AFTER_EXPIRY)] if has_device else []
 
     name = _h("input", id="name", name="name", required="", maxlength="20", placeholder="phone")
-    choices = [_android_choice()] if offers_android else []
     return _page(
         "Your machines",
         _h("p", f"You are signed in as {person.name}. Your access is extended {renewal}."),
         listing,
         *expiry_hint,
         _h("h2", "Add a phone, a Mac or a Windows PC"),
-        _form("/devices", csrf, _h("label", "Device name", for_="name"), name, *choices, _h("button", "Add")),
+        _form("/devices", csrf, _h("label", "Device name", for_="name"), name, _h("button", "Add")),
         _h("h2", "Add a Linux machine"),
         _h("p", "Install smegmesh there, and run:"),
         _h("pre", f"sudo smeg-cli up {url}"),
         _form("/sign-out", csrf, _h("button", "Sign out", class_="plain")),
     )
-
-
-def _android_choice() -> Element:
-    box = _h("input", type="checkbox", id="android", name="android")
-    return _h("div", box, _h("label", "Android", for_="android"), _h("small", _ANDROID_HINT), class_="choice")
 
 
 def _machine(machine: OwnedMachine, csrf: str) -> Element:

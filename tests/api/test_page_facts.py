@@ -229,33 +229,3 @@ def test_a_device_is_added_and_then_changed_in_its_details(
         act("Remove…", "never connected")
         press(page, "Remove")
         wait_for("it is removed", lambda: not ada.ask("list-devices", mesh="home")["devices"], 10)
-
-
-def test_the_choice_of_android_leaves_out_the_second_dns_server(browser: Browser, home: Home) -> None:
-    ada, _, api = home
-    with opened(browser, api) as page:
-        android = page.get_by_label("Android", exact=True)
-
-        def second_servers(button: str) -> list[str]:
-            press(page, button)
-            file = page.get_by_role("textbox", name="Configuration", exact=True).input_value()
-            press(page, "Close")
-            (line,) = (line for line in file.splitlines() if line.startswith("DNS = "))
-            return line.split(", ")[1:-1]
-
-        def open_renewal() -> None:
-            # The row with the former key stays until the next refresh.
-            finds(page, ada.ask("list-devices", mesh="home")["devices"][0]["address"], "phone")
-            choose(page, "phone")
-            press(page, "Renew…")
-
-        page.get_by_role("button", name="Add a phone").click()
-        page.get_by_label("Device name").fill("phone")
-        page.locator("dialog").get_by_text("knows only a private address").wait_for()
-        page.get_by_label("Connects through").select_option(label="cy")
-        android.check()
-        assert second_servers("Add") == []
-        open_renewal()
-        assert android.is_checked()
-        android.uncheck()
-        assert second_servers("Renew") == ["9.9.9.9"]

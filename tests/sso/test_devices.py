@@ -16,9 +16,9 @@ from tests.sso.site import POLICY, Visitor
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 
-def downloads(visitor, **fields):
+def downloads(visitor):
     visitor.sign_in()
-    page = visitor.submit("/devices", name="phone", **fields)
+    page = visitor.submit("/devices", name="phone")
     assert page.ok, page.text
     return {name: b64decode(data) for data, name in re.findall('base64,([^"]*)" download="(.*?)"', page.text)}
 
@@ -51,21 +51,13 @@ def test_the_policy_chooses_the_peers_and_the_options(site):
     assert "problem: admin takes no new devices: the file cannot route" in site.run("status").output
 
 
-@pytest.mark.parametrize(
-    ("policy", "fields", "others"),
-    [
-        ("", {}, ["9.9.9.9"]),
-        ("", {"android": "on"}, []),
-        ("dns: [mesh, 192.0.2.53]", {"android": "on"}, ["192.0.2.53"]),
-    ],
-)
-def test_android_gets_no_second_dns_server_unless_the_policy_has_one(site, policy, fields, others):
+@pytest.mark.parametrize(("policy", "others"), [("", []), ("dns: [mesh, 192.0.2.53]", ["192.0.2.53"])])
+def test_the_peer_is_the_only_dns_server_unless_the_policy_adds_one(site, policy, others):
     site.folders.policy.write_text(POLICY + policy)
-    files = downloads(ada := Visitor(site), **fields)
+    files = downloads(Visitor(site))
     for name in ("home.conf", "home-spare.conf"):
         _peer, *servers, _domain = re.search("DNS = (.*)", files[name].decode())[1].split(", ")
         assert servers == others
-    assert ('name="android"' in ada.open("/").text) == (not policy)
 
 
 def test_only_a_lack_of_room_removes_the_old_devices_of_refused_people(site, monkeypatch):

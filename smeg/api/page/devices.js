@@ -7,9 +7,6 @@ import { readable } from "./names.js";
 import { commands, errorText, h, splitWords } from "./words.js";
 
 const DEFAULT_MTU = 1280;
-const ANDROID_HINT =
-  "Android finds mesh names reliably only with its peer as the only DNS server, as with `--dns mesh`. " +
-  "While the tunnel is on but broken, it then finds no names at all.";
 
 // `person` is a row of the tab "People", or null if the form asks for the owner. `access` may come from an invitation.
 // So may `guest`, the fields of guests.js, which belong to the mesh `first`.
@@ -105,10 +102,6 @@ function fileForm(client, world, firstMesh, device = null) {
   networks.disabled = exit.checked;
   exit.addEventListener("change", () => (networks.disabled = exit.checked));
   const dns = input("dns", options.dns?.join(", "), "auto");
-  // "Android" is a choice of DNS servers, so each of the two fields resets the other.
-  const android = h("input", { name: "android", type: "checkbox", checked: dns.value === "mesh" });
-  android.addEventListener("change", () => (dns.value = ""));
-  dns.addEventListener("input", () => (android.checked = false));
   const lifetimes = [
     ["", device ? "unchanged" : "no expiry"],
     ["86400", "1 day"],
@@ -116,12 +109,6 @@ function fileForm(client, world, firstMesh, device = null) {
     ["31536000", "1 year"],
   ];
   const fields = [
-    h(
-      "div",
-      { class: "field" },
-      h("label", { class: "check" }, android, "Android"),
-      h("small", {}, commands(ANDROID_HINT)),
-    ),
     device ? null : field("Connects through", peer, "Only an admin can choose another machine."),
     field("Endpoint", endpoint, "The public host name or address of the device's peer, optionally with a port."),
     warning,
@@ -155,13 +142,12 @@ function fileForm(client, world, firstMesh, device = null) {
   return { fields, chooseMesh };
 }
 
-function requestBody({ android, exit, tags, networks, dns, endpoint, mtu, ...optional }) {
+function requestBody({ exit, tags, networks, dns, endpoint, mtu, ...optional }) {
   const given = Object.fromEntries(Object.entries(optional).filter(([, value]) => value));
   if (given.spare === "none") given.spare = "";
   if (networks !== undefined) given.networks = splitWords(networks);
   return {
     ...given,
-    android: android === "on",
     exit: exit === "on",
     tags: splitWords(tags),
     dns: splitWords(dns),
