@@ -140,7 +140,7 @@ def _describe_host_for_device(context: CommandContext, arguments: PeerHostReques
     """Reply with this host's addresses and DNS setup, for the WireGuard file of a device."""
     mesh = context.meshes.find_running(arguments["mesh"]).stored
     forwards_ipv6 = context.devices.services(mesh).forwards_ipv6
-    host = read_peer_host(context.factory.config, mesh, forwards_ipv6, context.devices.offers_exit(mesh))
+    host = read_peer_host(context.factory.config, forwards_ipv6, context.devices.offers_exit(mesh))
     return [m.Reply(context.request.request_id, without_lan(host) if arguments.get("remote") else host)]
 
 

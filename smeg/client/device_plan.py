@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from functools import cached_property
-from ipaddress import ip_address, ip_network
+from ipaddress import ip_network
 
 from msgspec import Struct
 
@@ -81,22 +81,6 @@ class FilePlan(Struct, frozen=True, dict=True):
     """The user's request, for warnings that suggest a similar command."""
     is_remote: bool = False
     """Whether the peer is another machine."""
-    must_resolve_offline: bool = False
-    """Whether the device needs DNS while its tunnel is dead, to sign in again after an expiry."""
-    is_android: bool = False
-    """Whether the user has said that the device runs Android."""
-
-    def for_android(self) -> FilePlan:
-        """This plan with `--dns mesh`, unless the request names DNS servers.
-
-        Android's default, "Private DNS: Automatic", asks only the servers that speak TLS, if there are any. The peer
-        does not, so a public second server gets all queries.
-        """
-        plan = replace(self, is_android=True)
-        is_dns_requested = bool(self.options.dns) and "dns" in (self.request or {})
-        if is_dns_requested:
-            return plan
-        return replace(plan, options=replace(self.options, dns=(MESH_DNS,)))
 
     def with_route(self, network: Network) -> FilePlan:
         """This plan with a network added to `--networks`, unless the file routes it already, or the user has chosen
@@ -169,22 +153,24 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     @cached_property
     def _mesh_networks(self) -> list[Network]:
-        """The mesh's IPv4 network, and `fd00::/8`, which covers all meshes. This mesh's own prefix replaces `fd00::/8`
-        if the user has chosen `RANGES`, or if an endpoint lies in `fd00::/8`."""
-        candidates = [] if RANGES in self.options.networks else [ip_network(ALL_MESHES)]
-        all_meshes = disjoint_from(candidates, self.endpoint_addresses)
+        """The requested network that contains the mesh's IPv6 prefix, and the mesh's IPv4 network."""
         peer_address = ip_network(self.peer["address"])
         own = [each for each in self.requested_networks if is_within(peer_address, [each])]
-        return [*(all_meshes or collapse_networks(own)), ip_network(self.peer["ipv4_network"])]
+        return [*collapse_networks(own), ip_network(self.peer["ipv4_network"])]
 
     @cached_property
     def extra_networks(self) -> list[Network]:
-        """The requested networks outside `_mesh_networks`, aggregated and cut to `MAX_NETWORKS`."""
+        """The requested networks outside `_mesh_networks`, aggregated and cut to fit into `recorded_networks`."""
         loop_free = disjoint_from(self.requested_networks, self.endpoint_addresses)
         usable = [each for each in loop_free if not is_within(each, self._mesh_networks)]
-        while len(collapse_networks(usable)) > MAX_NETWORKS:
+        while len(collapse_networks(usable)) >= MAX_NETWORKS:
             usable.pop()
         return collapse_networks(usable)
+
+    @property
+    def recorded_networks(self) -> list[Network]:
+        """The value of `FileInputs.networks`."""
+        return [*(each for each in self._mesh_networks if each.version == 6), *self.extra_networks]
 
     @cached_property
     def allowed_ips(self) -> list[Network]:
@@ -192,43 +178,9 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     @property
     def dns_servers(self) -> tuple[str, ...]:
-        if self.options.dns:
-            return tuple(server for server in self.options.dns if server != NO_DNS)
-        return (MESH_DNS, self.fallback_dns_server) if self.fallback_dns_server else (MESH_DNS,)
-
-    @cached_property
-    def fallback_dns_server(self) -> str:
-        """A resolver of the peer that the device can query while the tunnel is down. Empty if the file gets none.
-
-        Devices may also query it while the tunnel works. So it is added only if the tunnel is likely to fail (NAT or a
-        dynamic address), and never if it would bypass a DNS filter (a local server, or one that is set for devices) or
-        receive the queries for split DNS domains outside the mesh's zone.
-        """
-        if self.options.dns:
-            return ""
-        host = self.host
-        public_server = self._public_dns_server()
-        has_own_dns_rules = host["has_device_dns"] or host["has_outside_domains"]
-        may_bypass = not (host["runs_dns_server"] or has_own_dns_rules)
-
-        if self.must_resolve_offline:
-            return public_server if may_bypass and not self.uses_exit else ""
-        if self.is_remote:
-            would_bypass = host["offers_exit"] and has_own_dns_rules
-            return "" if self.uses_exit or would_bypass else public_server
-
-        is_likely_to_fail = self.is_behind_nat or self.has_host_name
-        if not is_likely_to_fail or not may_bypass:
-            return ""
-        # Use only the first resolver: a later one may be an unfiltered last resort.
-        remote = [each for each in parse_networks(host["resolvers"]) if not (each.is_loopback or each.is_link_local)]
-        outside_tunnel = disjoint_from(remote[:1], self.allowed_ips)
-        return str(outside_tunnel[0].network_address) if outside_tunnel else ""
-
-    def _public_dns_server(self) -> str:
-        """Only the address is kept of the peer's text, because an IPv6 scope id may contain any character."""
-        found = parse_networks([self.host["public_dns"]])
-        return str(ip_address(found[0].network_address.packed)) if found else ""
+        """By default only the peer. Android prefers any server that speaks TLS, and would ask it for mesh names."""
+        chosen = self.options.dns or (MESH_DNS,)
+        return tuple(server for server in chosen if server != NO_DNS)
 
     @property
     def search_domains(self) -> tuple[str, ...]:

@@ -10,9 +10,7 @@ from smeg.commands.devices import PreparedDevice
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.model.devices.files import MAX_NETWORKS, MESH_DNS
 from smeg.util.notation import duration_text
-from smeg.util.prefixes import Network, disjoint_from, is_within, parse_networks
-
-_OUTAGE_ENDS_DNS = "while the tunnel is on but broken, all DNS lookups on the device fail"
+from smeg.util.prefixes import Network, is_within, parse_networks
 
 
 def private_endpoint_warning(endpoint: Endpoint) -> str:
@@ -91,9 +89,6 @@ def other_warnings(plan: FilePlan) -> Iterator[str]:
             plan, f"the MTU {plan.mtu} is above this node's {plan.peer['mtu']}, so large packets may be lost"
         )
 
-    if plan.is_android:
-        yield from _android_remarks(plan)
-
 
 def notes(plan: FilePlan) -> Iterator[str]:
     """Advice on ports, routes, DNS, and what happens while the tunnel is down."""
@@ -110,10 +105,6 @@ def notes(plan: FilePlan) -> Iterator[str]:
     if not plan.uses_exit:
         yield from _routing_notes(plan)
     yield from _dns_notes(plan)
-    if not plan.is_android:  # Otherwise this is a warning.
-        yield from _android_remarks(plan)
-    if plan.options.dns == (MESH_DNS,) and not plan.uses_exit:
-        yield f"{_OUTAGE_ENDS_DNS}: turn it off while {plan.peer['name']} is down, or the device's access has expired"
     if plan.has_host_name or (plan.is_behind_nat and not plan.is_remote):  # Most clouds have 1:1 NAT.
         yield from _outage_notes(plan)
 
@@ -176,15 +167,6 @@ def _dns_notes(plan: FilePlan) -> Iterator[str]:
             yield f"the tunnel has no route to the DNS server {address}; see `smeg-cli share` and --networks"
 
 
-def _android_remarks(plan: FilePlan) -> Iterator[str]:
-    """For a file with the peer and another DNS server. `FilePlan.for_android` has the reason."""
-    has_both = len(plan.dns_servers) > 1 and plan.dns_servers[0] == MESH_DNS
-    if not has_both:
-        return
-    risk = f"Android may ask only the second DNS server, {plan.dns_servers[1]}, and then finds no mesh names"
-    yield f"{risk}; for Android, renew the device with `--dns mesh`. Then, {_OUTAGE_ENDS_DNS}"
-
-
 def _outage_notes(plan: FilePlan) -> Iterator[str]:
     if plan.is_behind_nat:
         yield "inside the peer's own network the tunnel needs a router with hairpin NAT; otherwise turn it off there"
@@ -196,22 +178,6 @@ def _outage_notes(plan: FilePlan) -> Iterator[str]:
         yield f"if the address {host} changes, the device needs a new file; --endpoint takes a host name"
     if plan.uses_exit:
         yield "while the tunnel is on but broken, the device has no internet"
-    elif not plan.is_remote and plan.fallback_dns_server:
-        server = plan.fallback_dns_server
-        where = ", which answers only in its own network" if is_private(server) else ""
-        yield (
-            f"while the tunnel is broken, the device asks the DNS server {server}{where}, except on Linux with "
-            "systemd-resolved, where DNS fails; `--dns mesh` leaves that server out"
-        )
-    elif _lacks_fallback(plan):
-        yield f"{_OUTAGE_ENDS_DNS}; `--dns mesh,ADDRESS` adds a public DNS server as a fallback"
-
-
-def _lacks_fallback(plan: FilePlan) -> bool:
-    """Whether all DNS servers are behind the tunnel, although the user has not asked for the peer alone."""
-    if not plan.dns_servers or plan.options.dns == (MESH_DNS,):
-        return False
-    return not disjoint_from(parse_networks(plan.dns_servers), plan.allowed_ips)
 
 
 def _as_text(networks: Iterable[Network]) -> str:

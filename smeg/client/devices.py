@@ -284,7 +284,7 @@ def _add_request(options: DeviceOptions, plan: FilePlan, wireguard: str) -> AddD
         "exit": plan.uses_exit,
         "spare": plan.device["spare_id"],
         "domain": plan.peer["domain"],
-        "networks": list(map(str, plan.extra_networks)),
+        "networks": list(map(str, plan.recorded_networks)),
         "endpoint": str(plan.endpoint),
         "endpoint_addresses": [str(each.network_address) for each in plan.endpoint_addresses],
         "options": plan.options.fields(),

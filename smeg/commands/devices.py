@@ -82,8 +82,8 @@ MIN_DEVICE_MTU, MAX_DEVICE_MTU = 1280, 9000
 class ConfigFileOptions(TypedDict):
     networks: NotRequired[list[str]]
     """More shared subnets that the device reaches at their real addresses. With the word `ranges`, the device reaches
-    other shared IPv4 subnets only at their mapped addresses, and its file does not route all of `fd00::/8`. An empty
-    list or `auto` restores the default."""
+    other shared IPv4 subnets only at their mapped addresses. `fd00::/8` covers the meshes that are bridged later. An
+    empty list or `auto` restores the default."""
     endpoint: NotRequired[Annotated[str, Constraints(high=300, example="192.0.2.1:443")]]
     """The address or host name at which the device reaches its first peer, with or without a UDP port. An empty text or
     `auto` restores the default."""
@@ -163,20 +163,20 @@ class PeerHost(TypedDict):  # The network settings of the peer's host.
     routed: list[str]
     """The private IPv4 networks that the host reaches outside the meshes."""
     resolvers: list[str]
+    """Always empty. An admin with 1.9.0 requires this field, `has_outside_domains` and `public_dns`."""
     search_domains: list[str]
     runs_dns_server: bool
     """Whether another process listens on UDP port 53."""
     has_device_dns: bool
     """Whether the key `deviceDns` is set."""
     has_outside_domains: bool
-    """Whether the host resolves any of the mesh's DNS records in external domains (outside the mesh's zone)."""
+    """Always false."""
     forwards_ipv6: bool
     has_public_port: bool
     """Whether the key `publicEndpoint` has a port."""
     offers_exit: bool
     public_dns: str
-    """The server that resolves public names for remote devices. Empty if a device could not query it without a
-    tunnel."""
+    """Always empty, so that an admin with 1.9.0 writes no second DNS server into a file."""
 
 
 class PeerHostRequest(InMesh, _MayBeRemote):

@@ -8,36 +8,34 @@ from pathlib import Path
 
 from smeg.commands.devices import PeerHost
 from smeg.config.configuration import Config
-from smeg.config.values import PUBLIC_DNS_SERVER, HostPort
 from smeg.documents.endpoints import is_private
 from smeg.edges.dns.local_servers import dns_sockets
-from smeg.edges.dns.nameservers import PORT, effective_nameservers
+from smeg.edges.dns.nameservers import PORT
 from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.errors import LocalError
-from smeg.model.storage.stored_mesh import StoredMesh
 
 _DOMAIN = re.compile(r"(?=.{1,253}\Z)([a-z0-9][a-z0-9-]*\.)*[a-z][a-z0-9-]*")
 _RESOLVED_STUBS = (IPv4Address("127.0.0.53"), IPv4Address("127.0.0.54"))
 """The addresses at which systemd-resolved listens for this host alone."""
 
 
-def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool, offers_exit: bool = False) -> PeerHost:
-    """Describe this host, the device's peer. `outside` domains are those not in the mesh zone. Raises `LocalError`."""
+def read_peer_host(config: Config, forwards_ipv6: bool, offers_exit: bool = False) -> PeerHost:
+    """Describe this host, the device's peer. Raises `LocalError`."""
     is_own_server = bool(config.dns_address) and config.dns_port == PORT
     try:
         has_dns_server = any(each.address not in _RESOLVED_STUBS for each in dns_sockets())
         return {
             "addresses": sorted(read_local_networks().own),
             "routed": list(map(str, routed_ipv4())),
-            "resolvers": list(map(str, effective_nameservers())),
+            "resolvers": [],
             "search_domains": search_domains(),
             "runs_dns_server": has_dns_server and not is_own_server,
             "has_device_dns": bool(config.device_dns),
-            "has_outside_domains": bool(config.domains_in_force({mesh.id: mesh.name})),
+            "has_outside_domains": False,
             "forwards_ipv6": forwards_ipv6,
             "offers_exit": offers_exit,
-            "public_dns": _public_dns(config),
+            "public_dns": "",
             "has_public_port": any(endpoint.port is not None for endpoint in config.public_endpoint),
         }
     except OSError as error:
@@ -45,17 +43,11 @@ def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool, offers
         raise LocalError("file-failed", message, "see `smeg-cli doctor`") from error
 
 
-def _public_dns(config: Config) -> str:
-    """The first server of `publicDns`, or the default. Empty unless it has a public address and the standard port."""
-    server = next(iter(config.public_dns), HostPort(PUBLIC_DNS_SERVER, PORT))
-    return "" if is_private(server.host) or server.port != PORT else server.host
-
-
 def without_lan(host: PeerHost) -> PeerHost:
     """The host details that an admin on another machine may know."""
     ipv4 = [each for each in host["addresses"] if ":" not in each]
     public = [each for each in ipv4 if not is_private(each)]
-    return {**host, "addresses": public, "routed": [], "resolvers": [], "search_domains": [], "runs_dns_server": False}
+    return {**host, "addresses": public, "routed": [], "search_domains": [], "runs_dns_server": False}
 
 
 def search_domains(file: Path = Path("/etc/resolv.conf")) -> list[str]:

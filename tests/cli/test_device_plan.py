@@ -32,7 +32,8 @@ DEVICE = {
     "warnings": [],
 }  # fmt: skip
 NAMES = {"pi.lan": ["192.168.1.10"], "home.test": ["203.0.113.7"]}
-USUAL = ["fd00::/8", MESH, RANGE, LARGE]
+OWN, BRIDGED = PEER["private_ipv6"]
+USUAL = [OWN, MESH, RANGE, LARGE]
 
 
 def plan(device=(), peer=(), host=(), **wishes):
@@ -44,13 +45,15 @@ def plan(device=(), peer=(), host=(), **wishes):
 @pytest.mark.parametrize(
     ("given", "routed"),
     [
-        ({}, [*USUAL, HOME]),
-        ({"networks": [OFFICE]}, [*USUAL, HOME, OFFICE]),
+        ({}, [*USUAL, HOME, BRIDGED]),
+        ({"networks": ["fd00::/8"]}, ["fd00::/8", MESH, RANGE, LARGE, HOME]),
+        ({"peer": {"shared_here": ["10.0.0.0/8"]}}, [OWN, MESH, "10.0.0.0/8", LARGE, BRIDGED]),
+        ({"networks": [OFFICE]}, [*USUAL, HOME, OFFICE, BRIDGED]),
         ({"networks": ["ranges"]}, ["fd51::/64", MESH, RANGE, "fd62::/64"]),
         ({"networks": ["Ranges, fd00::/8", "192.168.1.20"]}, ["fd00::/8", MESH, RANGE, "192.168.1.20/32"]),
-        ({"endpoint": "192.168.1.10"}, USUAL),
-        ({"endpoint": "pi.lan"}, USUAL),
-        ({"device": {"spare": {"endpoints": ["192.168.1.11:51820"]}}}, USUAL),
+        ({"endpoint": "192.168.1.10"}, [*USUAL, BRIDGED]),
+        ({"endpoint": "pi.lan"}, [*USUAL, BRIDGED]),
+        ({"device": {"spare": {"endpoints": ["192.168.1.11:51820"]}}}, [*USUAL, BRIDGED]),
         ({"endpoint": "fd12::1"}, ["fd51::/64", MESH, RANGE, LARGE, HOME, "fd62::/64"]),
         ({"exit": True}, ["0.0.0.0/0", "::/0"]),
     ],
@@ -71,8 +74,8 @@ def test_a_guests_subnet_is_routed_if_the_file_lacks_it():
 
 def test_the_home_network_stays_in_a_full_file():
     full = plan(peer={"networks": [f"10.200.{2 * number}.0/24" for number in range(MAX_NETWORKS)]})
-    assert len(full.extra_networks) == MAX_NETWORKS
-    assert "leaves out 10.200.62.0/24;" in str(list(notes(full)))
+    assert len(full.recorded_networks) == MAX_NETWORKS
+    assert "leaves out 10.200.60.0/24, 10.200.62.0/24, fd62::/64;" in str(list(notes(full)))
 
 
 @pytest.mark.parametrize(
@@ -98,16 +101,11 @@ def test_what_cannot_work_is_refused(given, words):
 @pytest.mark.parametrize(
     ("given", "line"),
     [
-        ({}, f"mesh {RESOLVER} home.smeg lan"),
-        ({"networks": ["ranges"]}, f"mesh {RESOLVER} home.smeg"),
+        ({}, "mesh home.smeg lan"),
+        ({"networks": ["ranges"]}, "mesh home.smeg"),
         ({"dns": ["192.168.1.1"]}, "192.168.1.1 lan"),
-        ({"dns": ["mesh"]}, "mesh home.smeg lan"),
+        ({"dns": ["mesh,9.9.9.9"]}, "mesh 9.9.9.9 home.smeg lan"),
         ({"exit": True}, "mesh home.smeg lan"),
-        ({"endpoint": "198.51.100.9"}, "mesh home.smeg lan"),
-        ({"host": {"resolvers": ["192.168.1.1", RESOLVER]}}, "mesh home.smeg lan"),
-        ({"host": {"runs_dns_server": True}}, "mesh home.smeg lan"),
-        ({"host": {"has_device_dns": True}}, "mesh home.smeg lan"),
-        ({"host": {"has_outside_domains": True}}, "mesh home.smeg lan"),
     ],
 )
 def test_the_dns_servers_and_search_domains_of_a_file(given, line):
@@ -125,7 +123,6 @@ def test_the_dns_servers_and_search_domains_of_a_file(given, line):
         ({"endpoint": "hoem.test"}, "does not resolve"),
         ({"endpoint": "", "device": {"endpoint": "192.168.1.10:51820"}}, "only a private address"),
         ({"endpoint": "", "host": {"has_public_port": True}}, "the file has UDP port 51820"),
-        ({"endpoint": "", "dns": ["mesh"]}, "all DNS lookups on the device fail"),
         ({"dns": ["none"]}, "cannot resolve the mesh's names"),
         ({"dns": ["192.168.2.1"]}, "has no route to the DNS server"),
         ({"mtu": 1500}, "large packets"),
@@ -164,68 +161,9 @@ def test_a_node_behind_nat_gives_the_command_for_a_reachable_peer(endpoint):
     assert not list(endpoint_warnings(plan(device, endpoint="home.test")))
 
 
-@pytest.mark.parametrize("obstacle", ["", "exit", "runs_dns_server", "has_device_dns", "has_outside_domains"])
-def test_a_device_that_has_to_sign_in_gets_a_second_dns_server_unless_that_bypasses_something(obstacle):
-    planned = replace(plan(host={obstacle: True}, exit=obstacle == "exit"), must_resolve_offline=True)
-    assert planned.dns_servers == (("mesh",) if obstacle else ("mesh", "9.9.9.9"))
-
-
 @pytest.mark.parametrize("is_remote", [False, True])
-@pytest.mark.parametrize("servers", [("mesh", "192.0.2.53"), ("mesh",)])
-def test_the_second_dns_server_does_not_bypass_the_peers_public_one(is_remote, servers):
-    planned = plan(host={"public_dns": "".join(servers[1:]), "offers_exit": False})
-    assert replace(planned, must_resolve_offline=not is_remote, is_remote=is_remote).dns_servers == servers
-
-
-@pytest.mark.parametrize("text", ["192.0.2.53\nPostUp = true", "2001:db8::53%\nPostUp = true"])
-def test_a_peer_cannot_write_its_own_lines_into_a_file_by_its_dns_server(text):
-    planned = replace(plan(host={"public_dns": text}), must_resolve_offline=True)
-    assert "PostUp" not in str(planned.dns_servers)
-
-
-def remote(host=(), previous_dns=(), **wishes):
-    device = {
-        "spare": {"name": "cloud", "endpoints": ["198.51.100.8:51820"]},
-        "options": FileOptions(dns=previous_dns).fields(),
-    }
-    planned = plan(device, host=host, **{"endpoint": "198.51.100.9", **wishes})
-    return replace(planned, is_remote=True)
-
-
-def about(words, remarks):
-    return [remark for remark in remarks if words in remark]
-
-
-@pytest.mark.parametrize(
-    ("planned", "second"),
-    [
-        (remote(), "9.9.9.9"),
-        (remote({"public_dns": "2001:db8::53"}), "2001:db8::53"),
-        (remote({"offers_exit": True}), "9.9.9.9"),
-        (remote(previous_dns=("mesh", "192.0.2.53")), "192.0.2.53"),
-        (plan(), RESOLVER),
-        (replace(plan(), must_resolve_offline=True), "9.9.9.9"),
-    ],
-)
-def test_a_file_with_both_dns_servers_names_the_remedy_for_android_and_its_cost(planned, second):
-    (note,) = about("Android", notes(planned))
-    assert all(words in note for words in (second, "`--dns mesh`", "all DNS lookups"))
-    chosen = planned.for_android()
-    assert (chosen.dns_servers, chosen.options.dns) == (("mesh",), ("mesh",))
-    assert not about("Android", other_warnings(chosen))
-
-
-@pytest.mark.parametrize("wishes", [{"dns": ["mesh"]}, {"dns": ["none"]}, {"dns": [RESOLVER, "mesh"]}, {"exit": True}])
-def test_other_files_say_nothing_about_android(wishes):
-    assert not about("Android", notes(remote(**wishes)))
-
-
-@pytest.mark.parametrize("endpoint", ["198.51.100.9", "home.test"])
-def test_a_file_with_only_the_peer_by_choice_names_its_cost_once_and_advises_no_second_server(endpoint):
-    (note,) = about("all DNS lookups", notes(remote(dns=["mesh"], endpoint=endpoint)))
-    assert "--dns" not in note
-
-
-def test_requested_dns_servers_overrule_the_choice_of_android():
-    assert remote(dns=["mesh", RESOLVER]).for_android().dns_servers == ("mesh", RESOLVER)
-    assert remote(dns=["auto"]).for_android().dns_servers == ("mesh",)
+@pytest.mark.parametrize("endpoint", ["198.51.100.9", "203.0.113.7", "home.test"])
+def test_a_file_names_only_the_peer_without_a_remark_although_a_peer_with_1_9_offers_more(endpoint, is_remote):
+    planned = replace(plan(endpoint=endpoint), is_remote=is_remote)
+    assert planned.dns_servers == ("mesh",)
+    assert "DNS" not in " ".join((*other_warnings(planned), *notes(planned)))

@@ -8,6 +8,7 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime, timedelta
+from ipaddress import ip_network
 from itertools import permutations
 from pathlib import Path
 from typing import Any
@@ -119,7 +120,7 @@ def test_a_pipe_gets_the_file_and_any_member_lists_the_device(pair: Pair) -> Non
     row, network = listed(two)["phone"], one.ask("shares")["meshes"][0]["ipv4_network"]
     assert fields(file)["Address"] == f"{row['address']}/128, {row['ipv4']}/32"
     assert fields(file)["DNS"] == f"{two.members('home')['one']['address']}, home.smeg"
-    assert fields(file)["AllowedIPs"] == f"fd00::/8, {network}"
+    assert fields(file)["AllowedIPs"] == f"{ip_network((row['address'], 64), strict=False)}, {network}"
     shown = typed(two, "device", "list")
     assert shown.stdout.split()[-7:] == ["phone", row["ipv4"], row["address"], "one", "family", "never", "never"]
     assert shown.stderr == ""

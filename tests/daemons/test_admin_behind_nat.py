@@ -51,7 +51,7 @@ def test_a_device_is_added_at_the_peer_which_never_has_its_private_key(daemons):
     made = laptop.does("device", "add", "phone", "--tag", "family", "--peer", "web")
     assert made["endpoint"].startswith(f"{web.address}:")
     assert (phone_at(laptop)["first_peer"], phone_at(laptop)["tags"]) == ("web", ["family"])
-    assert re.search(r"DNS = fd\S+, 9.9.9.9, home.smeg\n", made["configuration"])
+    assert re.search(r"DNS = fd\S+, home.smeg\n", made["configuration"])
     key = re.search(r"PrivateKey = (\S+)", made["configuration"])[1].encode()
     assert not any(key in path.read_bytes() for path in web.folder.rglob("*") if path.is_file())
     assert laptop.ask("status")["node"] in next(line for line in web.log().splitlines() if "add-device" in line)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
+from ipaddress import ip_network
 
 import pytest
 
@@ -151,7 +152,13 @@ def test_only_the_peer_that_serves_the_phone_chooses_its_bridge(places: Places) 
     wait_for_value("the peers with a rule for it", choosers, ["first"], 20)
 
 
-def test_a_device_without_an_exit_reaches_the_later_networks(places: Places) -> None:
+def test_a_device_without_an_exit_reaches_a_later_subnet_and_with_a_new_file_a_later_bridge(places: Places) -> None:
+    wait_for_value("the printer", lambda: places.tablet.curl("192-168-1-20.office"), "printer", 30)
+    farm = ip_network((places.first.address(OTHER_MESH), 64), strict=False)
+    note = f"tablet needs a new file: its file has no route to {farm}"
+    for node in (places.first, places.gate):
+        wait_for(note, lambda node=node: note in node.cli_in_process("device", "list", MESH).stderr, 30)  # type: ignore[misc]
+    places.tablet.up(places.first.ask_in_process("device", "renew", MESH, "tablet")["configuration"])
     for name in PAGES.keys() - {SITE_NAME}:
         wait_for_value(name, lambda name=name: places.tablet.curl(name), PAGES[name], 30)  # type: ignore[misc]
 
@@ -160,7 +167,7 @@ def test_a_network_that_a_file_does_not_cover_is_named_on_any_member_and_is_in_t
     def reasons() -> dict[str, list[str]]:
         return {row["name"]: row["outdated"] for row in places.spare.call("list-devices", mesh=MESH)["devices"]}
 
-    assert reasons() == {"phone": [], "tablet": []}
+    wait_for_value("the reasons", reasons, {"phone": [], "tablet": []}, 20)
     places.gate.cli("share", "192.168.1.0/24", "--site", "office", "--as", "172.21.5.0/24")
     expected = {"phone": [], "tablet": ["its file has no route to 172.21.5.0/24"]}
     wait_for_value("the reasons", reasons, expected, 20)

@@ -42,6 +42,7 @@ from smeg.commands.devices import (
 from smeg.commands.members import DeviceRow
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.model.devices.device_list import NEVER
+from smeg.model.devices.files import SECOND_DNS_REASON
 from smeg.model.settings.owners import ordinary_tags
 
 _F = TypeVar("_F", bound=Callable[..., None])
@@ -53,14 +54,14 @@ _FILE_OPTIONS = (
     click.option("--exit/--no-exit", default=None, help="Use the peer as the device's exit node (full tunnel)."),
     click.option("--networks", multiple=True, metavar="LIST",
                  help="More shared subnets for the device's AllowedIPs, separated by commas. The word `ranges` routes "
-                     "the peer's IPv4 subnets only by their mapped addresses, and leaves out fd00::/8."),
+                     "the peer's IPv4 subnets only by their mapped addresses."),
     click.option("--endpoint", metavar="HOST[:PORT]",
                  help="The address or host name at which the device reaches its peer."),
     click.option("--mtu", type=click.IntRange(MIN_DEVICE_MTU, MAX_DEVICE_MTU), metavar="BYTES",
                  help=f"The MTU of the tunnel. Default for a new device: {MIN_DEVICE_MTU}."),
     click.option("--dns", multiple=True, metavar="LIST",
                  help="The device's DNS servers, or `none` to leave its DNS unchanged. Member names resolve only if "
-                     "the word `mesh` comes first, as in mesh,9.9.9.9. For Android, give only `mesh`."),
+                     "the word `mesh` comes first, as in mesh,9.9.9.9. Default: `mesh`."),
     click.option("--spare", type=NODE, metavar="PEER",
                  help="Create a second WireGuard file for this other peer, as a fallback while the first is down."),
     click.option("--tag", "tags", multiple=True, metavar="TAG",
@@ -325,7 +326,8 @@ def _show_devices(result: DeviceList) -> None:
 
     for row in rows:
         for reason in row["outdated"]:
-            report("note", f"{row['name']} needs a new file: {reason}")
+            needs = "may need" if reason == SECOND_DNS_REASON else "needs"
+            report("note", f"{row['name']} {needs} a new file: {reason}")
     if any(row["outdated"] for row in rows):
         report("hint", "for a new file, run `smeg-cli device renew NAME` on its peer or an admin")
 

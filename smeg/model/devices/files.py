@@ -17,12 +17,14 @@ from smeg.commands.members import ChosenOptions
 from smeg.documents.endpoints import Endpoint, is_private
 
 MAX_NETWORKS = 32
-"""AllowedIPs entries beyond the meshes' own networks. With more, the file might not fit into a QR code."""
+"""AllowedIPs entries besides the mesh's IPv4 network. With more, the file might not fit into a QR code."""
 MAX_DNS_SERVERS = 3
 """The C library ignores any further servers."""
 RANGES = "ranges"
 MESH_DNS = "mesh"
 NO_DNS = "none"
+SECOND_DNS_REASON = "a file from before 2.0 may name a second DNS server, which hides the mesh's names from Android"
+"""The only reason for a new file that is a possibility, because a file's default DNS servers are not recorded."""
 _Text = Annotated[str, Meta(max_length=320)]
 
 
@@ -45,7 +47,8 @@ class FileInputs(Struct, frozen=True, omit_defaults=True):
     domain: _Text = ""
     """The DNS search domain, `MESH.ZONE`."""
     networks: Annotated[tuple[_Text, ...], Meta(max_length=MAX_NETWORKS)] = ()
-    """The networks in AllowedIPs beyond those of the meshes."""
+    """The networks in AllowedIPs, without the mesh's IPv4 network. Empty for a full tunnel. A file from before 2.0 is
+    told by the lack of the mesh's IPv6 prefix here, which works even if a peer with 1.9.0 has stored a newer file."""
     endpoint: _Text = ""
     spare_endpoint: _Text = ""
     spare_address: _Text = ""

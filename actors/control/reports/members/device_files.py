@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cached_property
-from ipaddress import IPv6Network
+from ipaddress import IPv4Network, IPv6Network
 
 from actors.control.reports.paths.plan_reports import applied_state
 from actors.control.reports.routes.shares import ipv6_shares
@@ -19,14 +19,29 @@ from actors.control.reports.shared.mesh_view import MeshView
 from smeg.commands.devices import FileTemplate
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.model.addressing.ipv4 import ALL_IPV4
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
-from smeg.model.devices.files import MESH_DNS, RANGES, FileInputs, FileOptions
+from smeg.model.devices.files import MESH_DNS, RANGES, SECOND_DNS_REASON, FileInputs, FileOptions
 from smeg.model.devices.numbers import why_without_ipv4
-from smeg.util.prefixes import ALL_MESHES, Network, collapse_networks, disjoint_from, is_within, parse_networks
+from smeg.model.routes.load_balancing import OVERLAY_BITS, is_part_of_default
+from smeg.model.settings.owners import owners_of
+from smeg.model.settings.reaches import ReachItem
+from smeg.model.settings.tags import GUEST, tags_of_device
+from smeg.util.prefixes import (
+    ALL_MESHES,
+    Network,
+    collapse_networks,
+    disjoint_from,
+    is_within,
+    not_within,
+    parse_networks,
+)
 
 _ALL_MESHES = IPv6Network(ALL_MESHES)
 _EXPORTED_FILE_REASON = "its file is from `export --static`, and may lack DNS and newer subnets"
+_Reach = frozenset[ReachItem] | None
+"""The reach of a guest's device. None for any other device."""
 
 
 class DeviceFiles:
@@ -37,13 +52,16 @@ class DeviceFiles:
         self._view = view
         self._own = own
         self._domain = f"{view.name}.{zone}"
-        self._missing: dict[tuple[NodeKey, FileInputs], list[Network]] = {}  # Most files of a peer are alike.
+        self._overlay = overlay_prefix(view.id)
+        self._missing: dict[tuple[NodeKey, FileInputs, _Reach], list[Network]] = {}  # Most files of a peer are alike.
 
     def template(self) -> FileTemplate:
         """The parts of a new file that are the same for all devices of this node. Raises `LocalError`."""
         view = self._view
         applied = applied_state(self._view)
         subnets_of_others = view.routes.beyond if view.routes is not None else ()
+        private_ipv6 = [prefix for prefix in self._ipv6_prefixes if prefix.subnet_of(_ALL_MESHES)]
+        outside_meshes = not_within(self._always_routed, [_ALL_MESHES])
         return {
             "mesh": view.reference,
             "name": view.display_name(self._own),
@@ -53,11 +71,11 @@ class DeviceFiles:
             "mtu": applied.mtu,
             "domain": self._domain,
             "ipv4_network": str(view.facts.network),
-            "networks": _sorted_strings({*self._always_routed(self._own), *self._unmapped_subnets}),
+            "networks": _sorted_strings({*outside_meshes, *self._unmapped_subnets}),
             "without_range": _sorted_strings(self._unmapped_subnets),
             "shared_here": _sorted_strings((*self._ipv4_shared_by(self._own), *self._ipv6_shares.get(self._own, ()))),
             "shared_elsewhere": _sorted_strings(subnets_of_others),
-            "private_ipv6": _sorted_strings(self._private_ipv6()),
+            "private_ipv6": _sorted_strings(collapse_networks([self._overlay, *private_ipv6])),
             "port": applied.listen_port,
         }
 
@@ -67,20 +85,25 @@ class DeviceFiles:
         if details is None:
             return [_EXPORTED_FILE_REASON]
         ipv4_problem = None if has_ipv4 else why_without_ipv4(self._view.facts.network, device)
-        changes = () if details.file is None else self._changes_since_issue(peer, details, details.file)
+        changes = () if details.file is None else self._changes_since_issue(peer, device, details, details.file)
         return [reason for reason in (ipv4_problem, *changes) if reason]
 
-    def _changes_since_issue(self, peer: NodeKey, details: DeviceDetails, file: FileInputs) -> Iterator[str]:
+    def _changes_since_issue(
+        self, peer: NodeKey, device: Device, details: DeviceDetails, file: FileInputs
+    ) -> Iterator[str]:
         options = file.options or FileOptions()
         uses_own_dns = peer == self._own and (not options.dns or MESH_DNS in options.dns)
         if uses_own_dns and file.domain != self._domain:
             yield f"the DNS domain is now {self._domain}, not {file.domain}"
 
-        if (peer, file) not in self._missing:
-            self._missing[peer, file] = self._missing_routes(peer, file)
-        missing = self._missing[peer, file]
-        if missing and not details.exit:
-            yield f"its file has no route to {', '.join(map(str, missing))}"
+        if not details.exit:  # A full tunnel routes everything, and no release gave it a second DNS server.
+            if not options.dns and self._is_before_2_0(file):
+                yield SECOND_DNS_REASON
+            inputs = peer, file, self._reach_of(peer, device)
+            if inputs not in self._missing:
+                self._missing[inputs] = self._missing_routes(*inputs)
+            if missing := self._missing[inputs]:
+                yield f"its file has no route to {', '.join(map(str, missing))}"
 
         if not options.endpoint:
             yield from self._endpoint_change(peer, file.endpoint)
@@ -100,56 +123,115 @@ class DeviceFiles:
         if member is not None and endpoint not in map(str, member.record.wireguard):
             yield f"{member.record.name} is no longer at {endpoint}"
 
-    def _missing_routes(self, peer: NodeKey, file: FileInputs) -> list[Network]:
+    def _is_before_2_0(self, file: FileInputs) -> bool:
+        return not is_within(self._overlay, parse_networks(file.networks))
+
+    def _reach_of(self, peer: NodeKey, device: Device) -> _Reach:
+        settings = self._view.facts.settings
+        tags = tags_of_device(peer, device, settings.merged_states)
+        if GUEST not in tags:
+            return None
+        return frozenset(item for owner in owners_of(tags) for item in settings.reaches.get(owner.id, ()))
+
+    def _missing_routes(self, peer: NodeKey, file: FileInputs, reach: _Reach) -> list[Network]:
         """The networks that a new file with the same options would have, and that this file lacks."""
-        wanted = self._always_routed(peer)
+        wanted = [*self._always_routed]
         endpoint_hosts = file.endpoint_addresses
         if file.options is None:  # Release 1.3 stored no options.
             wanted += self._unmapped_subnets
             member = self._view.table.get(peer)  # The snapshot of the devices can lag behind that of the members.
             endpoint_hosts = tuple(each.host for each in member.record.wireguard) if member is not None else ()
         elif RANGES not in file.options.networks:
-            wanted += (*self._unmapped_subnets, *self._ipv4_shared_by(peer))
+            wanted += (*self._unmapped_subnets, *self._ipv4_shared_by(peer), *self._shared_subnets_in(reach or ()))
         routable = disjoint_from(wanted, parse_networks(endpoint_hosts))
-        allowed_ips = parse_networks(file.networks)
-        return collapse_networks([each for each in routable if not is_within(each, allowed_ips)])
+        if reach is not None:
+            routable = _reachable_parts(routable, self._networks_in(reach))
+        return collapse_networks(not_within(routable, self._allowed_ips(file)))
 
-    def _always_routed(self, peer: NodeKey) -> list[Network]:
-        """The mapped subnets and the IPv6 prefixes, without those inside the overlay's own networks."""
+    def _allowed_ips(self, file: FileInputs) -> list[Network]:
+        """The networks that a file routes, apart from the mesh's IPv4 network."""
+        recorded = parse_networks(file.networks)
+        if not self._is_before_2_0(file):
+            return recorded
+        # Such a file has an unrecorded `fd00::/8`, unless `RANGES` or an endpoint has kept that out.
+        chosen = file.options.networks if file.options is not None else ()
+        if RANGES in chosen and ALL_MESHES not in chosen:
+            return recorded
+        return [*recorded, *disjoint_from([_ALL_MESHES], parse_networks(file.endpoint_addresses))]
+
+    def _shared_subnets_in(self, reach: Iterable[ReachItem]) -> list[Network]:
+        """The IPv4 networks that a reach names by their real addresses, as far as members share them."""
         facts = self._view.facts
-        return disjoint_from((*facts.mapped_subnets.values(), *self._ipv6_prefixes(peer)), (facts.network, _ALL_MESHES))
+        shared = collapse_networks([share.network for of_member in facts.shares.values() for share in of_member])
+        named = parse_networks(item.destination for item in reach if not item.ids)
+        return not_within([each for each in named if is_within(each, shared)], [facts.network])
 
-    def _ipv6_prefixes(self, peer: NodeKey) -> list[IPv6Network]:
-        """The shared IPv6 subnets. If `peer` is this node, also its routes other than the default route."""
-        prefixes: list[IPv6Network] = []
-        if peer == self._own:
-            prefixes += [route.prefix for route in self._view.chosen_routes if route.prefix.prefixlen > 0]
-        for shared in self._ipv6_shares.values():
-            prefixes += shared
-        return prefixes
-
-    def _private_ipv6(self) -> list[Network]:
-        """The parts of fd00::/8 that are in use: this mesh, bridged meshes and shared subnets."""
-        view = self._view
-        advertised = view.advertisements.advertisements if view.advertisements is not None else ()
-        used = (overlay_prefix(view.id), *self._ipv6_prefixes(self._own), *advertised)
-        return collapse_networks([prefix for prefix in used if prefix.subnet_of(_ALL_MESHES)])
-
-    def _ipv4_shared_by(self, peer: NodeKey) -> list[Network]:
+    def _networks_in(self, reach: Collection[ReachItem]) -> list[Network]:
+        """The subnets and bridged meshes that a reach names, and the networks at its sites."""
         facts = self._view.facts
-        return disjoint_from((share.network for share in facts.shares.get(peer, ())), [facts.network])
+        destinations = {item.destination for item in reach}
+        named = parse_networks((*destinations, *(id_ for item in reach for id_ in item.ids)))
+        found = [*named]
+        for router, shares in facts.shares.items():
+            for share in shares:
+                is_at_site = f"site:{share.site}" in destinations
+                if is_at_site:
+                    found += (share.network, *self._ipv6_shares.get(router, ()))
+                is_named = any(map(share.network.overlaps, named))
+                if (is_at_site or is_named) and share in facts.mapped_subnets:
+                    found.append(facts.mapped_subnets[share])
+        return found
 
     @cached_property
-    def _unmapped_subnets(self) -> list[Network]:
+    def _always_routed(self) -> list[Network]:
+        """The mapped subnets and the IPv6 prefixes, without those inside the mesh's own networks."""
+        facts = self._view.facts
+        networks: list[Network] = [*facts.mapped_subnets.values(), *self._ipv6_prefixes]
+        return not_within(networks, [facts.network])
+
+    @cached_property
+    def _ipv6_prefixes(self) -> list[IPv6Network]:
+        """The bridged meshes and the shared IPv6 subnets, even while their routers are offline."""
+        of_others = self._view.routes
+        own = self._view.advertisements
+        prefixes = {prefix for shared in self._ipv6_shares.values() for prefix in shared}
+        if of_others is not None:
+            prefixes.update(of_others.offered_meshes, of_others.offered_subnets)
+            # The offers lack this node's other meshes, to which another member may be the bridge.
+            parts_of_meshes = (route.prefix for route in of_others.routes if route.overlay)
+            prefixes.update(part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen)) for part in parts_of_meshes)
+        if own is not None:
+            prefixes.update(own.advertisements, own.withheld, own.unserved)
+        ipv6 = (prefix for prefix in prefixes if not (is_part_of_default(prefix) or prefix.subnet_of(ALL_IPV4)))
+        # Unlike in IPv4, members refuse a subnet that contains the mesh's network.
+        return [prefix for prefix in ipv6 if not prefix.overlaps(self._overlay)]
+
+    def _ipv4_shared_by(self, peer: NodeKey) -> list[IPv4Network]:
+        facts = self._view.facts
+        return not_within((share.network for share in facts.shares.get(peer, ())), [facts.network])
+
+    @cached_property
+    def _unmapped_subnets(self) -> list[IPv4Network]:
         facts = self._view.facts
         shares = (share for of_member in facts.shares.values() for share in of_member)
-        return disjoint_from((share.network for share in shares if share not in facts.mapped_subnets), [facts.network])
+        return not_within((share.network for share in shares if share not in facts.mapped_subnets), [facts.network])
 
     @cached_property
     def _ipv6_shares(self) -> Mapping[NodeKey, Collection[IPv6Network]]:
         view = self._view
         by_member = {key: ipv6_shares(view, key) for key in view.facts.annexes if key in view.table}
         return {key: subnets for key, subnets in by_member.items() if subnets}
+
+
+def _reachable_parts(networks: Iterable[Network], reach: Collection[Network]) -> list[Network]:
+    """The intersection of two sets of networks."""
+    parts = []
+    for network in networks:
+        if is_within(network, reach):
+            parts.append(network)
+        else:
+            parts += (each for each in reach if is_within(each, [network]))
+    return parts
 
 
 def _sorted_strings(networks: Iterable[Network]) -> list[str]:
