@@ -1,4 +1,5 @@
 """A device gets names, later shares, bridged meshes and the internet from its peer, with nothing but its first file.
+That file has `--networks fd00::/8`, which covers the later bridges and private IPv6 subnets.
 
 The host `internet` is the default router of all. It has a DNS server that logs who asks, and a web server. The peer is
 crowded: it has a DNS server of its own at the wildcard address, and a firewall that drops by default.
@@ -128,7 +129,7 @@ def hosts(world: World) -> Hosts:
     peer.cli_in_process("ipv4", HOME, "on", "--range", "172.20.0.0/16")
     join(far, peer, HOME, exit=True)
     phone = Phone(world)
-    return Hosts(internet, peer, far, phone, phone.scan(peer, HOME))
+    return Hosts(internet, peer, far, phone, phone.scan(peer, HOME, "--networks", "fd00::/8"))
 
 
 def test_the_peer_answers_the_names_of_the_mesh_and_all_others(hosts: Hosts) -> None:

@@ -198,7 +198,7 @@ class DeviceFiles:
         if of_others is not None:
             prefixes.update(of_others.offered_meshes, of_others.offered_subnets)
             # The offers lack this node's other meshes, to which another member may be the bridge.
-            parts_of_meshes = (route.prefix for route in of_others.routes if route.overlay)
+            parts_of_meshes = (route.prefix for route in (*of_others.routes, *of_others.own_routes) if route.overlay)
             prefixes.update(part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen)) for part in parts_of_meshes)
         if own is not None:
             prefixes.update(own.advertisements, own.withheld, own.unserved)
