@@ -1,11 +1,15 @@
 """Real phones at peers of the newest release and of today."""
 
+import json
+import re
+
 import pytest
 
 from smeg.edges.disk.mesh_folder import MeshFolder
 from tests.daemons.phones import Phone
+from tests.daemons.public_dns import PUBLIC_DNS, SITE, SITE_NAME, android_finds, linux_finds, start_public_dns
 from tests.helpers.many_devices import LISTED, with_many_devices
-from tests.helpers.nodes import Node, form_mesh, make_world, wait_for, wait_for_value
+from tests.helpers.nodes import Node, form_mesh, make_world, wait_for, wait_for_value, wait_until_all_alive
 from tests.measuring.release import launcher
 from tests.released import programs
 from tests.released.kept import NEWEST
@@ -45,6 +49,66 @@ def test_a_device_that_an_admin_of_today_evicts_loses_its_tunnel_at_a_peer_of_th
     old.start(*release)
     wait_for("the peers reach each other again", lambda: old.pings(admin.address("home")), 30)
     assert device["wireguard"] not in old.wireguard_peers()
+
+
+def admin_and_peer(world, release, phone, admin_version):
+    """The peer runs the release. It and the phone can reach the public DNS server."""
+    admin, peer = nodes = [Node(world.host(name), world.wireguard(), publicDns=PUBLIC_DNS) for name in ("admin", "old")]
+    start_public_dns(world, peer.host, phone.nat.router)
+    admin.start(*admin_version)
+    peer.start(*release)
+    form_mesh(nodes, "home")
+    wait_until_all_alive(nodes, "home")
+    return admin, peer
+
+
+def file_of_the_release(admin, release, name, *options):
+    argv = [*release, "smeg-cli", "--json", "device", "add", name, "--peer", "old", *options]
+    return json.loads(admin.host.run(argv).stdout)["configuration"]
+
+
+def dns_line(file):
+    return re.search("^DNS = (.*)", file, re.MULTILINE)[1]
+
+
+def resolves_and_connects(phone, finds, peer):
+    address = peer.ipv4_of("home", "admin")
+    wait_for("the phone reaches the admin", lambda: phone.pings(address), 30)
+    wait_for_value("a mesh name", lambda: finds(phone, "admin.home.smeg"), address, 30)
+    wait_for_value("a public name", lambda: finds(phone, SITE_NAME), SITE, 30)
+
+
+def test_a_file_of_the_release_works_after_the_upgrade_and_is_marked_until_it_is_renewed(world, release):
+    phone = Phone(world)
+    admin, peer = admin_and_peer(world, release, phone, admin_version=release)
+    file = file_of_the_release(admin, release, "phone")
+    file_of_the_release(admin, release, "tablet", "--dns", "mesh")
+    assert PUBLIC_DNS in dns_line(file)
+    phone.up(file)
+    resolves_and_connects(phone, linux_finds, peer)
+
+    for node in (admin, peer):
+        node.stop()
+        node.start()
+    resolves_and_connects(phone, linux_finds, peer)
+
+    def marked():
+        return re.findall(r"(\w+) may need a new file", peer.cli_in_process("device", "list").output)
+
+    assert marked() == ["phone"]
+    wait_until_all_alive([admin, peer], "home")
+    phone.up(admin.ask_in_process("device", "renew", "phone")["configuration"])
+    resolves_and_connects(phone, android_finds, peer)
+    assert marked() == []
+
+
+def test_a_new_file_for_a_peer_of_the_release_is_like_one_with_dns_mesh(world, release):
+    phone = Phone(world)
+    admin, peer = admin_and_peer(world, release, phone, admin_version=())
+    file = phone.scan(admin, "home", "--peer", "old")["configuration"]
+    assert dns_line(file) == dns_line(file_of_the_release(admin, release, "tablet", "--dns", "mesh"))
+    for finds in (linux_finds, android_finds):
+        resolves_and_connects(phone, finds, peer)
 
 
 def test_an_unlisted_device_survives_a_rollback_and_a_restore(world, release):
