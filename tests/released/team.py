@@ -55,7 +55,9 @@ def play(folder: Path) -> dict[str, Any]:
         side_by_side(*(daemon.start for daemon in daemons))
         form_mesh("home", founder, admin)
         founder.does("admin", "add", "admin")
-        laptop.ask("join-mesh", token=founder.does("invite", "--owner", "bob", "--lasts", "3650d", "--exit")["token"])
+        # Without rules, the command line would ask for --reach.
+        for_bob = founder.ask("invite", mesh="home", owner="bob", lasts=3650 * 86400, exit=True)
+        laptop.ask("join-mesh", token=for_bob["token"])
         founder.does("converge", "--wait")
         founder.does("revoke", "laptop", "--exit")
         founder.does("rules", "apply", "-", input=RULES)
