@@ -28,12 +28,14 @@ from actors.dns.forwarding import (
     ForwardedQuery,
     ToDeviceDns,
     ToExit,
+    ToInternetDns,
     ToOriginalServer,
     ToPublicDns,
     ToResolvers,
     ToSplitDns,
+    internet_server,
 )
-from actors.dns.query_routing import Device, ExitUser, FromZone, Reply, route_query
+from actors.dns.query_routing import Device, DisabledDevice, ExitUser, FromZone, Reply, route_query
 from actors.dns.upstream_health import UpstreamHealth
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
@@ -41,7 +43,7 @@ from actors.runtime.interface import Runtime
 from smeg import messages as m
 from smeg.config.values import PUBLIC_DNS_SERVER
 from smeg.dns.dns_messages import fresh_query
-from smeg.dns.exit_queries import HiddenMeshes, hidden_meshes
+from smeg.dns.exit_queries import HiddenMeshes, all_meshes_hidden, hidden_meshes
 from smeg.dns.zone import Zone
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.endpoints import Endpoint
@@ -111,6 +113,7 @@ class ExitDnsActor(Actor):
         # The devices, by mesh id.
         self._device_names = NamesForDevices(self._zone.apex)
         self._devices: dict[str, dict[Address, device_list.Device]] = {}
+        self._disabled_devices: dict[str, set[Address]] = {}
         self._members: dict[str, Members] = {}
         self._trusts_other_peers = trusts_other_peers
         self._device_services: dict[str, m.DeviceServices] = {}  # What this host offers devices: DNS, internet.
@@ -123,7 +126,8 @@ class ExitDnsActor(Actor):
         self._resolver_health = UpstreamHealth()
         self._device_dns = _Upstream(device_server, UpstreamHealth()) if device_server else None
         self._public_dns = _Upstream(public_server or (PUBLIC_DNS_SERVER, PORT), UpstreamHealth())
-        self._upstreams = [each for each in (self._device_dns, self._public_dns) if each is not None]
+        self._internet_dns = _Upstream(internet_server(public_server), UpstreamHealth())
+        self._upstreams = [each for each in (self._device_dns, self._public_dns, self._internet_dns) if each]
 
         # The listeners, and the limits on what they accept.
         self._ready_interfaces: dict[str, m.InterfaceReady] = {}
@@ -147,9 +151,11 @@ class ExitDnsActor(Actor):
             case m.MeshStopped(mesh):
                 for by_mesh in (self._ready_interfaces, self._devices, self._members, self._device_services):
                     by_mesh.pop(mesh, None)
+                self._disabled_devices.pop(mesh, None)
                 self._check_at = now
             case m.DevicesServed(mesh, devices):
                 self._devices[mesh] = {overlay_address(mesh, each.wireguard): each for each in devices if each.details}
+                self._disabled_devices[mesh] = {overlay_address(mesh, each.wireguard) for each in message.disabled}
             case m.FactsChanged(mesh, facts):
                 self._members[mesh] = facts.members
             case m.SleptOrMoved():
@@ -209,6 +215,9 @@ class ExitDnsActor(Actor):
         if self._public_dns.health.is_down:
             server = Endpoint(*self._public_dns.server)
             yield PUBLIC_DNS_UNUSABLE.problem(f"the DNS server {server} does not resolve the queries of remote devices")
+        elif self._internet_dns.health.is_down:
+            message = f"the DNS server {Endpoint(*self._internet_dns.server)} does not resolve the queries of"
+            yield PUBLIC_DNS_UNUSABLE.problem(f"{message} disabled devices")
 
     def close(self) -> None:
         self._forwarder.close()
@@ -260,12 +269,20 @@ class ExitDnsActor(Actor):
             case _:
                 self._forward(choice, received, now)
 
-    def _admit_client(self, received: RedirectedQuery, mesh: str, now: float) -> Device | ExitUser | None:
+    def _admit_client(
+        self, received: RedirectedQuery, mesh: str, now: float
+    ) -> Device | DisabledDevice | ExitUser | None:
         """Classify the sender, and charge its rate limit. None if the query is dropped."""
-        device = self._devices.get(mesh, {}).get(received.client)
-        may_ask = device is not None or self._is_exit
+        if mesh not in self._devices:
+            return None  # A tunnel outlives the daemon, so a disabled device could pass for a user of the exit.
+        device = self._devices[mesh].get(received.client)
+        is_disabled = received.client in self._disabled_devices[mesh]
+        may_ask = device is not None or is_disabled or self._is_exit
         if not may_ask or not self._rate_limit.take(received.client.packed, now):
             return None
+        if is_disabled:
+            knows_names = mesh in self._zone.started and mesh in self._members  # Or else they would be forwarded.
+            return DisabledDevice(self._hidden_meshes()) if knows_names else None
         if device is None or device.details is None:
             return ExitUser(self._hidden_meshes(mesh), self._node, partial(self._public_server, received))
 
@@ -316,6 +333,8 @@ class ExitDnsActor(Actor):
                 self._ask(self._device_dns, to.query, raw, tcp, done, now)
             case ToPublicDns():
                 self._ask(self._public_dns, to.query, raw, tcp, done, now)
+            case ToInternetDns():
+                self._ask(self._internet_dns, to.query, raw, tcp, done, now)
             case ToOriginalServer():
                 self._forwarder.ask_server(to.server, to.query, raw, tcp, done, now)
 
@@ -328,7 +347,7 @@ class ExitDnsActor(Actor):
 
     def _hidden_meshes(self, *visible: str) -> HiddenMeshes:
         if visible not in self._hidden:
-            self._hidden[visible] = hidden_meshes(self._zone, *visible)
+            self._hidden[visible] = hidden_meshes(self._zone, *visible) if visible else all_meshes_hidden(self._zone)
         return self._hidden[visible]
 
     def _record_health(self, health: UpstreamHealth, query: Query, asked_at: float, answer: bytes | None) -> None:

@@ -26,11 +26,14 @@ from dns.rdtypes.IN.AAAA import AAAA
 from dns.rdtypes.svcbbase import MandatoryParam, ParamKey, SVCBBase
 from msgspec import Struct
 
+from smeg.config.values import PUBLIC_DNS_SERVER
 from smeg.dns.dns_messages import empty_response, max_answer_size, rcode_of
 from smeg.dns.exit_queries import HiddenMeshes, final_answer
 from smeg.dns.named_mesh import NamedMesh
+from smeg.documents.endpoints import is_private
 from smeg.model.settings.dns_records import DnsRecord
 
+_DNS_PORT = 53
 _DNSSEC_TYPES = (RdataType.RRSIG, RdataType.NSEC, RdataType.NSEC3)
 _ADDRESS_HINTS = (ParamKey.IPV4HINT, ParamKey.IPV6HINT)
 
@@ -73,6 +76,17 @@ class ToDeviceDns(_FilteredQuery, frozen=True):
 
 class ToPublicDns(_FilteredQuery, frozen=True):
     """Forwards to the server configured as `publicDns`."""
+
+
+class ToInternetDns(_FilteredQuery, frozen=True):
+    """Forwards to `internet_server`, which is never on this host or its LAN."""
+
+
+def internet_server(public_dns: tuple[str, int] | None) -> tuple[str, int]:
+    """The server configured as `publicDns` if it has a public address, or else the default."""
+    if public_dns is None or is_private(public_dns[0]):
+        return PUBLIC_DNS_SERVER, _DNS_PORT
+    return public_dns
 
 
 class ToExit(_FilteredQuery, frozen=True, kw_only=True):
@@ -134,7 +148,9 @@ class ToSplitDns(Struct, frozen=True):
         return None if record.rdtype in _DNSSEC_TYPES else record
 
 
-ForwardedQuery = ToSplitDns | ToUpstream | ToResolvers | ToDeviceDns | ToPublicDns | ToExit | ToOriginalServer
+ForwardedQuery = (
+    ToSplitDns | ToUpstream | ToResolvers | ToDeviceDns | ToPublicDns | ToInternetDns | ToExit | ToOriginalServer
+)
 
 
 def _without_address_hints(record: SVCBBase) -> Rdata:

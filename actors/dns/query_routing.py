@@ -8,6 +8,8 @@ of this host that the requester must not see. The first matching row applies:
 | an exit node's user | an update, signed or non-recursive, and was sent to a public server | `ToOriginalServer` |
 | an exit node's user, a container, a device | malformed, for `localhost`, or for a hidden mesh | `Reply` |
 | an exit node's user | any other | `ToResolvers` |
+| a disabled device | for any mesh, its DNS records or split DNS domains, or below `.local` | `Reply`: NXDOMAIN |
+| a disabled device | any other | `ToInternetDns` |
 | another member | in an accepted domain, which is accepted only for this host | `Reply`: REFUSED |
 | this host, a container | a test lookup of the daemon (`resolver_checks.py`) | `FromZone` |
 | this host, a container, a device | in an accepted domain: a zone transfer, or the mesh is starting | `Reply` |
@@ -43,6 +45,7 @@ from actors.dns.forwarding import (
     ForwardedQuery,
     ToDeviceDns,
     ToExit,
+    ToInternetDns,
     ToOriginalServer,
     ToPublicDns,
     ToResolvers,
@@ -87,6 +90,12 @@ class Device(Struct, frozen=True):
     is_mesh_only: bool = False  # This host's resolvers may know its LAN, which its owner has not opened to the device.
 
 
+class DisabledDevice(Struct, frozen=True):
+    """A device that is disabled or has expired."""
+
+    hidden: HiddenMeshes
+
+
 class ExitUser(Struct, frozen=True):
     hidden: HiddenMeshes
     exit_id: str  # The id of this node.
@@ -103,7 +112,7 @@ class FromZone(Struct, frozen=True):
     """The requester's zone has the answer."""
 
 
-Requester = ThisHost | OtherMember | Container | Device | ExitUser
+Requester = ThisHost | OtherMember | Container | Device | DisabledDevice | ExitUser
 Choice = Reply | FromZone | ForwardedQuery
 
 
@@ -113,6 +122,8 @@ def route_query(raw: bytes, requester: Requester) -> Choice:
             return _for_exit_user(raw, requester)
         case Device():
             return _for_device(raw, requester)
+        case DisabledDevice():
+            return _for_disabled_device(raw, requester)
         case Container():
             return _for_container(raw, requester)
     return _for_member(raw, requester)
@@ -185,6 +196,15 @@ def _for_device(raw: bytes, device: Device) -> Choice:
     if device.has_device_dns:
         return ToDeviceDns(query, hidden, has_record)
     return ToResolvers(query, hidden, has_record)
+
+
+def _for_disabled_device(raw: bytes, device: DisabledDevice) -> Choice:
+    query = read_query(raw, device.hidden, node=None)
+    if not isinstance(query, dns.message.Message):
+        return Reply(query)
+    if _is_mdns_name(query):
+        return _error(query, dns.rcode.NXDOMAIN)
+    return ToInternetDns(query, device.hidden)
 
 
 def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSplitDns | ToUpstream | None:

@@ -24,8 +24,10 @@ from ipaddress import ip_network
 from pathlib import Path
 
 from actors.host.check_times import RETRY_AFTER, CheckTimes, interval_after
+from actors.host.confinement import Confinement
 from actors.host.edges.acl_tables import AclTables
 from actors.host.edges.counter_check import CounterCheck
+from actors.host.edges.inherited_confinement import read_confined
 from actors.host.edges.neighbour_probes import NeighbourProbes
 from actors.host.edges.reconciler import HostReconciler
 from actors.host.edges.route_check import RouteChanges, RouteCheck
@@ -50,6 +52,7 @@ from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.host_plan import HostFacts, HostPlan, HostSettings
+from smeg.model.host_setup.nft_text import TABLE
 from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
@@ -68,6 +71,7 @@ class HostActor(Actor):
         super().__init__(runtime)
         self._reconciled_kill_switch = is_kill_switch_saved(state_dir) or has_kill_switch()
         self._meshes = HostMeshes(settings, self._reconciled_kill_switch)
+        self._confinement = Confinement(read_confined())
 
         # Notifications of changes in the kernel.
         self._host_watch = HostWatch()
@@ -118,7 +122,10 @@ class HostActor(Actor):
                 self._times.check_by(now)
             case m.FilterWanted():
                 self._acls.update(message)
+            case m.ConfinementWanted():
+                self._confinement.update(message)
             case m.MeshStopped():
+                self._confinement.update(message)
                 self._acls.update(message)
                 self._lans.site_routers.pop(message.mesh, None)
                 self._lans.inherited_marks.pop(message.mesh, None)
@@ -179,6 +186,7 @@ class HostActor(Actor):
         """Undo the host's setup, unless a mesh interface still exists and so still receives packets."""
         if not self._is_released and not mesh_interfaces() & self._meshes.interfaces:
             self._acls.wanted.clear()
+            self._confinement.requests.clear()
             self._meshes.settings = replace(self._meshes.settings, answers_containers=False)
             for problem in self._reconcile().exit_problems():
                 self.runtime.log("warning", "the host's settings were not fully restored", problem=str(problem))
@@ -221,14 +229,15 @@ class HostActor(Actor):
         """An opaque snapshot of what the plan depends on, which is only compared to detect changes."""
         meshes = self._meshes
         owns_table = self._acls.has_owned_table()
-        return meshes.settings, meshes.on_host(), meshes.has_kill_switch, meshes.gossip_ports, meshes.dns, owns_table
+        of_meshes = meshes.settings, meshes.on_host(), meshes.has_kill_switch, meshes.gossip_ports, meshes.dns
+        return *of_meshes, owns_table, self._confinement.addresses
 
     def _reconcile(self) -> Outcome:
         existing = mesh_interfaces()
         self._leftover_interfaces = set()
-        self._reconciled_inputs = self._current_inputs()
         self._tunnel_packets = self._meshes.tunnel_packets()
         self._outcome = self._plan_and_apply(existing)
+        self._reconciled_inputs = self._current_inputs()
         self._counters.host_checked(self._outcome)
         self._lans.set_layout(self._outcome.layout)
         self._check_direct_access(self._outcome.layout)
@@ -241,9 +250,11 @@ class HostActor(Actor):
     def _plan_and_apply(self, existing_interfaces: Container[str]) -> Outcome:
         meshes = self._meshes
         facts = self._refresh_host_state()
+        self._confinement.forget_gone_meshes(facts.mesh_addresses)
         present = [mesh for mesh in meshes.on_host() if mesh.interface in existing_interfaces]
         inputs = meshes.settings, present, facts, meshes.has_kill_switch
         compute = partial(plan_host, *inputs, has_rules=self._acls.has_owned_table(), gossip_ports=meshes.gossip_ports)
+        compute = partial(compute, confined=self._confinement.addresses)
         layout, plan = compute()
 
         def plan_without_nftables() -> HostPlan:
@@ -298,6 +309,8 @@ class HostActor(Actor):
         if self._outcome is not None:
             yield from (report for report, _problems in self._outcome.offers)
             yield from self._outcome.for_devices
+            is_held = not self._outcome.applied.table_error and TABLE in self._reconciler.tables.owned
+            yield from self._confinement.answers(self._outcome.layout.confined, is_held)
             yield self._outcome.denied_to_exit_users
             yield self._outcome.ipv4_routed
             yield m.LansChecked(self._lans.own_addresses, self._lans.impairments())

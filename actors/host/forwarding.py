@@ -192,7 +192,8 @@ class ForwardingPlan(Struct, frozen=True):
         # firewalld has to be told that these packets may go to any address, although they stay in the meshes.
         devices_use_exit = between and bool(mesh.exit_devices) and family in layout.exit_families
         to_other_networks = self.to_other_networks(mesh, family) or devices_use_exit
-        devices_need_dns = family == 6 and bool(mesh.devices) and self.is_filtered
+        has_devices = bool(mesh.devices) or any(each.subnet_of(mesh.overlay) for each in layout.confined)
+        devices_need_dns = family == 6 and has_devices and self.is_filtered
         serves_dns = devices_need_dns or (layout.is_exit and to_other_networks)
         if not (between or to_other_networks or serves_dns):
             return None

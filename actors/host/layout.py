@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cached_property
-from ipaddress import IPv4Address, IPv4Network, ip_network
+from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network
 
 from msgspec import Struct
 
@@ -37,6 +37,7 @@ class Layout(Struct, frozen=True, dict=True):
     meshes: tuple[MeshOnHost, ...]  # IPv4 is off in those whose network clashes with one of the host.
     facts: HostFacts  # A snapshot of the kernel's network state.
     has_kill_switch: bool  # Whether internet traffic has to use an exit node.
+    confined: frozenset[IPv6Network] = frozenset()  # The disabled devices, which may only send DNS queries.
 
     # Using an exit node.
 
@@ -216,6 +217,11 @@ class Layout(Struct, frozen=True, dict=True):
     def devices(self) -> list[Network]:
         return [address for mesh in self.meshes for address in mesh.devices]
 
+    @property
+    def answers_devices(self) -> bool:
+        """Whether any device, even a disabled one, has this host as its DNS server."""
+        return bool(self.devices or self.confined)
+
     @cached_property
     def exit_devices(self) -> list[Network]:
         """The devices that send their internet traffic through this host."""
@@ -288,6 +294,7 @@ class Layout(Struct, frozen=True, dict=True):
             "own": own_addresses,
             "meshes": meshes,
             "devices": self.devices,
+            "confined": self.confined,
             "exit_devices": self.exit_devices,
             "foreign_devices": exit_devices_added_elsewhere,
             "shared": self.remote_subnets,  # Shared by others, unlike `settings.shared`.

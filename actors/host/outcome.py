@@ -80,9 +80,9 @@ class Outcome(Struct, frozen=True, dict=True):
             yield from filter(None, (self._sysctl_off_problem(mesh, 4), self._sysctl_off_problem(mesh, 6)))
         yield from applied.blocked_openings.values()
 
-        if (self.layout.is_exit or self.layout.devices) and self.dns_problem is not None:
+        if (self.layout.is_exit or self.layout.answers_devices) and self.dns_problem is not None:
             yield self.dns_problem
-        if self.layout.devices and applied.table_error:
+        if self.layout.answers_devices and applied.table_error:
             yield device_dns_problem(applied.table_error)
         error = applied.table_error
         if self.layout.settings.answers_containers and error:
@@ -150,7 +150,7 @@ class Outcome(Struct, frozen=True, dict=True):
         layout = self.layout
         error = self.applied.table_error
         # The DNS actor runs only for an exit node or devices. Otherwise its last problem is stale.
-        dns_problem = self.dns_problem if layout.is_exit or layout.devices else None
+        dns_problem = self.dns_problem if layout.is_exit or layout.answers_devices else None
         problem = device_dns_problem(error) if error else dns_problem
         return [device_services(layout, mesh, problem) for mesh in layout.meshes]
 

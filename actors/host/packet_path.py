@@ -20,6 +20,7 @@
 | `@invited`; `@translated` | those of `@offered` that may initiate connections; those reached with source NAT |
 | `@opened`; `@inside` | interfaces on which only smegmesh enabled forwarding; LANs whose gateway is this host |
 | `@devices`; `@exit_devices` | phones and the like; those that send their internet traffic through this host |
+| `@confined` | disabled devices, of which only DNS queries pass (`confinement.py`) |
 | `@foreign_devices` | the `@exit_devices` that were added on another machine: by their peer, or by an admin |
 | `@not_internet`; `@closed_to_users` | special-purpose networks; those that this exit node's users may not reach |
 | `@direct_dns`; `@public_links` | DNS servers that bypass the exit node; connected public networks, which do not |
@@ -42,6 +43,7 @@ from collections.abc import Iterator
 from itertools import permutations
 
 from actors.host import dropped_packets, lan_monitor, uplink_monitor
+from actors.host.confinement import confining_chains
 from actors.host.devices import masquerade_devices, may_use_other_mesh_exit, skip_device_nat
 from actors.host.forwarding import ForwardingPlan, forwards
 from actors.host.layout import Layout
@@ -115,6 +117,7 @@ def packet_path(layout: Layout) -> str:
         _guard_addresses, _remember_requests, mapped_subnet_chains, service_address_chains, _redirect_queries,
         _redirect_to_exit_dns, _redirect_containers, _mark_arriving, _mark_own, _filter_for_exit, _filter,
         rejecting_chains, _reset_captured, _translate_sources, _kill_switch, loop_chains, _count_traffic,
+        lambda _: confining_chains(),
     )  # fmt: skip
     for step in steps:
         for name, hook, rules in step(layout):
@@ -176,7 +179,7 @@ def _remember_requests(layout: Layout) -> Chains:
 def _redirect_queries(layout: Layout) -> Chains:
     """Redirect the DNS queries of devices and exit users to the daemon."""
     to_daemon = f"{_FROM_MESH} {_QUERY} redirect to :{DNS_LISTENER_PORT}"
-    rules = [f"{only_ipv(6)} saddr @devices daddr @own {to_daemon}"]
+    rules = [f"{only_ipv(6)} saddr @{devices} daddr @own {to_daemon}" for devices in ("devices", "confined")]
     if layout.is_exit:
         # The daemon would query this host's resolvers, possibly bypassing the exit node that this host uses.
         rules.append("saddr @exit_devices accept" if layout.ipv4_uses_exit else "")
@@ -336,7 +339,7 @@ def _filter_for_exit(layout: Layout) -> Chains:
 
 def _filter(layout: Layout) -> Chains:
     """Forward only what this host offers, and let only redirected queries reach the daemon's DNS port."""
-    if layout.is_exit or layout.devices:
+    if layout.is_exit or layout.answers_devices:
         asked_directly = f"{_FROM_MESH} {_TCP_OR_UDP} th dport {DNS_LISTENER_PORT} {REQUEST} ct status & dnat == 0"
         yield "to_daemon", "filter hook input priority filter - 10", [f"{asked_directly} reject"]
     if layout.devices:
@@ -385,7 +388,7 @@ def _filter(layout: Layout) -> Chains:
 
 
 def _reject_unroutable(layout: Layout) -> Iterator[str]:
-    """Reject unroutable private traffic of devices. They send all of `fd00::/8` here, for meshes bridged later."""
+    """Reject unroutable private traffic of devices. A file may send all of `fd00::/8` here."""
     private = f"saddr @devices daddr @not_internet {REQUEST} ct status & dnat == 0"
     yield f"{private} daddr != @meshes daddr != @shared daddr != @offered {_FROM_MESH} reject"
     for mesh, other in permutations(layout.meshes, 2):

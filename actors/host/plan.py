@@ -56,18 +56,20 @@ def plan_host(
     has_rules: bool = False,
     gossip_ports: Collection[int] = (),
     is_filtered: bool = True,
+    confined: frozenset[IPv6Network] = frozenset(),
 ) -> tuple[Layout, HostPlan]:
     """Returns the classified networks of the host, and its desired state. `has_rules` says that a mesh has access rules
-    (ACL), and `is_filtered` that the main nftables table (`packet_path.py`) could be loaded."""
+    (ACL), and `is_filtered` that the main nftables table (`packet_path.py`) could be loaded. `confined` are the
+    addresses of disabled devices."""
     usable, clashes = without_clashes(meshes, facts)
-    layout = Layout(settings, tuple(usable), facts, has_kill_switch)
+    layout = Layout(settings, tuple(usable), facts, has_kill_switch, confined)
     forwarding = ForwardingPlan(layout, is_filtered)
 
     # An owned table (nftables `flags owner`) survives a reload of the host's firewall.
     is_router = layout.is_exit or bool(layout.own_subnets or layout.exit_devices)
-    needs_owned_copy = has_kill_switch or has_rules or is_router or any(layout.service_addresses())
+    needs_owned_copy = has_kill_switch or has_rules or is_router or any(layout.service_addresses()) or bool(confined)
     serves_container_dns = settings.answers_containers
-    needs_table = has_kill_switch or serves_container_dns or bool(usable or facts.mesh_addresses)
+    needs_table = has_kill_switch or serves_container_dns or bool(usable or facts.mesh_addresses or confined)
 
     openings = [*forwarding.openings()]  # The accept rules that foreign firewalls need.
     if serves_container_dns and is_filtered:
@@ -132,7 +134,7 @@ def _boot_table(layout: Layout) -> Filter | None:
     if not layout.has_kill_switch and not is_paused:
         return None
     facts = HostFacts(first_ephemeral_port=layout.facts.first_ephemeral_port, user=layout.facts.user)
-    return Filter(packet_path(replace(layout, meshes=(), facts=facts, has_kill_switch=True)))
+    return Filter(packet_path(replace(layout, meshes=(), facts=facts, has_kill_switch=True, confined=frozenset())))
 
 
 def _ipv4_routes(layout: Layout) -> Iterator[HostRoute]:

@@ -29,7 +29,7 @@ class DeviceSupport:
         match message:
             case m.DeviceServices(mesh):
                 self._services[mesh] = message
-            case m.DevicesServed(mesh, devices) if any(device.details for device in devices):
+            case m.DevicesServed(mesh, devices) if message.disabled or any(device.details for device in devices):
                 # DNS is served only to devices whose settings (`details`) this node knows.
                 self._meshes_needing_dns.add(mesh)
                 self._import_dns_actors()

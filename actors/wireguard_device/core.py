@@ -36,7 +36,15 @@ CHECK_INTERVAL = 30.0
 PAUSE_PER_MEMBER = 0.0002
 """Seconds between two plans, for each member of the mesh."""
 LONGEST_PAUSE = 1.0
-URGENT = (m.PathsChanged, m.TcpTunnels, m.RoutesChanged, m.DialBacksExpected, m.PresharedWanted, m.DevicesServed)
+URGENT = (
+    m.PathsChanged,
+    m.TcpTunnels,
+    m.RoutesChanged,
+    m.DialBacksExpected,
+    m.PresharedWanted,
+    m.DevicesServed,
+    m.ConfinementChecked,
+)
 """Messages that end the pause, because other members already rely on the change. A dial-back tests reachability."""
 KEEP_ADOPTED = 10.0
 """Seconds for which the first plan for an interface adopted from the previous daemon waits for the routes and the
@@ -251,7 +259,7 @@ class InterfaceController:
         if operations or not self._has_applied:
             self._has_applied = True
             out.append(m.InterfaceApplied(self._mesh, planner.reported_state(), dict(interface.operation_counts)))
-        return [*out, *planner.report_preshared_keys()]
+        return [*out, *planner.report_preshared_keys(), *planner.request_confinement(now)]
 
     def _plan_failed(self, problem: Problem, now: float) -> list[Message]:
         self._failure = problem

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 
+from actors.wireguard_device.disabled_devices import DisabledDevices
 from actors.wireguard_device.inherited_paths import inherited_paths
 from actors.wireguard_device.path_states import path_states
 from actors.wireguard_device.planned_peers import PlannedPeers
@@ -81,6 +82,9 @@ class InterfacePlanner:
         """All devices of this node, including expired ones."""
         self._standby: Container[bytes] = ()
         """The WireGuard keys of the devices for which this node is an idle spare peer."""
+        self._disabled_devices: tuple[Device, ...] = ()
+        self._disabled = DisabledDevices(view.mesh)
+        self._disabled_in_plan: frozenset[bytes] = frozenset()
 
     def handle(self, message: Message) -> None:
         view = self.view
@@ -123,6 +127,10 @@ class InterfacePlanner:
             case m.DevicesServed():
                 self._devices = message.clients
                 self._standby = message.standby
+                self._disabled_devices = message.disabled
+                self.drop_expired()
+            case m.ConfinementChecked():
+                self._disabled.note_answer(message)
                 self.drop_expired()
 
     def _replan_with(self, view: View) -> None:
@@ -155,6 +163,28 @@ class InterfacePlanner:
         rekeyed = with_valid_former_key(view.members, self._wall())
         if (served_devices, standby, rekeyed) != (view.served_devices, view.standby_keys, view.rekeyed):
             self._replan_with(replace(view, served_devices=served_devices, standby_keys=standby, rekeyed=rekeyed))
+        self._update_disabled()
+
+    def _update_disabled(self) -> frozenset[bytes]:
+        """Put the disabled devices that have a tunnel into the view. Returns the keys of all that may get one."""
+        view = self.view
+        valid = still_valid(self._disabled_devices, self._wall())
+        keys = [device.wireguard for device in valid if not self._is_member_key(device.wireguard)]
+        confined = self._disabled.confined(keys)
+        unconfined = self._disabled.waiting(keys)
+        if (confined, unconfined) != (view.confined_keys, view.unconfined_keys):
+            self._replan_with(replace(view, confined_keys=confined, unconfined_keys=unconfined))
+        return frozenset(keys)
+
+    def _is_member_key(self, key: bytes) -> bool:
+        """Any peer can list a member's key as a disabled device, which must not get that member confined."""
+        members = self.view.members
+        former = (members[each].certified.former for each in self.view.rekeyed if each in members)
+        return members.with_wireguard(key) is not None or any(each and each.wireguard == key for each in former)
+
+    def request_confinement(self, now: float) -> list[m.ConfinementWanted]:
+        """Ask for the confinement that belongs to the last plan, which has been applied."""
+        return [self._disabled.request(self._disabled_in_plan, now)]
 
     def choose_endpoints_again(self, peers: Container[bytes], now: float) -> None:
         """Choose these peers' endpoints again, because names or routes of the underlay may have changed."""
@@ -164,6 +194,7 @@ class InterfacePlanner:
         """The interface was opened in this state. Peers with a session keep the endpoints that WireGuard uses."""
         self.view = replace(self.view, listen_port=state.listen_port)
         self.gate.adopt(state.peers)
+        self._disabled.adopt(state.peers)
         has_received_keys = self._preshared.version > 0
         if state.peers and not has_received_keys:
             keys = {key: peer.preshared for key, peer in state.peers.items() if peer.preshared is not None}
@@ -197,6 +228,7 @@ class InterfacePlanner:
 
     def update_plan(self, now: float) -> InterfaceState | None:
         """Compute the desired state of the interface. None while this node is not a member."""
+        self._disabled_in_plan = self._update_disabled()
         self.is_outdated = False
         view = self.view
         endpoints = self.endpoints
@@ -213,10 +245,10 @@ class InterfacePlanner:
         return replace(state, peers=self._with_keys.update(state.peers, keys))
 
     def reported_state(self) -> InterfaceState:
-        """The last plan for other actors, without preshared keys and the peers for reachability tests (dial-backs)."""
+        """The last plan for other actors, without preshared keys, disabled devices and reachability tests."""
         state = self._plan_without_preshared
         assert state is not None, "there has been a plan"
-        deletions = dict.fromkeys(self.view.dial_back_keys)
+        deletions = dict.fromkeys((*self.view.dial_back_keys, *self.view.disabled_keys))
         return replace(state, peers=TrackedMap.of(state.peers).change(deletions))
 
     def report_preshared_keys(self) -> list[m.PresharedApplied]:

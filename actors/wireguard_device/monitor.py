@@ -372,7 +372,9 @@ class TunnelMonitor:
         diagnoses = self._diagnoses()
         polled = replace(polled, udp_restored=self._udp_restored, udp_blocked=udp_blocked, diagnoses=diagnoses)
 
-        out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(polled), *test_steps, *devices]
+        disabled = set(view.disabled_keys)
+        reported = {key: each for key, each in stats.items() if key not in disabled} if disabled else stats
+        out = [m.PeerStatsRead(self._mesh, reported), *self._reports.publish(polled), *test_steps, *devices]
         out += self._reports.publish_traffic(active)
         out += self.relay_feed.report(stats, now)
         self._poll_fast_while_connecting(now)

@@ -15,7 +15,7 @@ from msgspec import Struct
 from smeg.documents.addresses import host_prefix, node_id, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.model.addressing import ipv4
-from smeg.model.devices.device_list import spare_peer_of
+from smeg.model.devices.device_list import as_enabled, spare_peer_of
 from smeg.model.membership.annex_table import Annexes, authors
 from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver
 from smeg.model.mesh_facts import MeshFacts
@@ -199,7 +199,8 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
             tags=tags_of_device(primary, device, facts.settings.merged_states),
             is_masqueraded=is_masqueraded,
             has_default_route=device.details is not None and device.details.exit,
-            standby=spare_peer_of(device, members) if peer == primary else primary,
+            # The spare answers the DNS queries of a disabled device, too.
+            standby=spare_peer_of(as_enabled(device), members) if peer == primary else primary,
             is_announced_guest=address in facts.announced_guests,
         )
 

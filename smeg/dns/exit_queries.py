@@ -22,6 +22,7 @@ import dns.message
 import dns.name
 import dns.opcode
 import dns.rcode
+import dns.reversename
 import dns.rrset
 from dns.rdataclass import RdataClass
 from dns.rdatatype import RdataType
@@ -35,6 +36,7 @@ from smeg.dns.dns_messages import MAX_UDP_SIZE, TTL, empty_response, error_heade
 from smeg.dns.zone import Zone, reverse_zone
 from smeg.dns.zone_meshes import SHORT_LABEL, dotted
 from smeg.documents.addresses import overlay_prefix
+from smeg.util.replacing import replace
 
 LOCALHOST = dns.name.from_text("localhost")
 NO_RESOLVER = dns.edns.EDEOption(dns.edns.EDECode.NETWORK_ERROR, "no DNS server of the exit node answers")
@@ -74,6 +76,14 @@ def hidden_meshes(zone: Zone, users_mesh: str | None = None, *also_visible: str)
         return zone.external.mesh_of(text) != users_mesh and zone.external.find(text) is not None
 
     return HiddenMeshes(zones, networks, has_external_name)
+
+
+def all_meshes_hidden(zone: Zone) -> HiddenMeshes:
+    """Hide every mesh, even the reverse names of its IPv4 network, a /16."""
+    hidden = hidden_meshes(zone)
+    first_addresses = (str(each.network_address) for each in hidden.networks if each.version == 4)
+    reverse_zones = (dns.reversename.from_address(each).parent().parent() for each in first_addresses)
+    return replace(hidden, zones=(*hidden.zones, *reverse_zones))
 
 
 def query_for_exit() -> dns.message.Message:

@@ -87,6 +87,23 @@ class TunnelsAllowed(Struct, frozen=True):
     """The only guests who may have one. None until this daemon has loaded the mesh's rules."""
 
 
+class ConfinementWanted(Struct, frozen=True):
+    """The WireGuard keys of the disabled devices, of which only DNS queries may pass."""
+
+    mesh: str
+    keys: frozenset[bytes]
+    asked_at: float
+    """Tells this request from an earlier one for the same keys."""
+
+
+class ConfinementChecked(Struct, frozen=True):
+    """Whether a table that survives a flush and the daemon enforces the `request`."""
+
+    mesh: str
+    request: ConfinementWanted
+    has_failed: bool
+
+
 class AdvertisementsChecked(Struct, frozen=True):
     """The prefixes for which the Host actor has tried to set up forwarding, and those that have failed and must not be
     advertised. IPv4 networks are IPv4-mapped prefixes, and `::/0` stands for the exit node."""

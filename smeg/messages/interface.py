@@ -20,6 +20,8 @@ class DevicesServed(Struct, frozen=True):
     standby: Mapping[bytes, int] = field(default_factory=dict)
     """The devices that their other peer serves now: WireGuard key → that peer's *epoch*, a counter that a peer raises
     to take over a device."""
+    disabled: tuple[Device, ...] = ()
+    """The disabled and expired devices, which may only resolve public names. They are not among the `clients`."""
 
 
 class DevicesSeen(Struct, frozen=True):

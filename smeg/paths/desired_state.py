@@ -98,9 +98,9 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
     # During a key rotation, packets from each of this node's addresses leave through the interface with that address.
     rotation_routes = {overlay_prefix(view.mesh)} if own.key in view.rekeyed else set()
 
-    # These may only handshake: the keys of reachability tests, and devices for which this node is only the standby.
-    without_prefixes = (*view.dial_back_keys, *view.standby_keys)
-    wanted = (*(device.wireguard for device in view.served_devices), *without_prefixes)
+    # These may only handshake: the keys of reachability tests, and devices on standby or not yet confined.
+    without_prefixes = (*view.dial_back_keys, *view.standby_keys, *view.unconfined_keys)
+    wanted = (*(device.wireguard for device in view.served_devices), *view.confined_keys, *without_prefixes)
     taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
     others = dict(_device_peers(view, taken)) | {key: WgPeer(key) for key in without_prefixes if key not in taken}
     blocked = subnets_to_blackhole(view, chain(peers.values(), others.values()))
@@ -133,6 +133,10 @@ def _resolve_claims(view: View, keys: Iterable[NodeKey], claim: Callable[[Member
 
 def _device_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes, WgPeer]]:
     """The tunnels with devices. `taken` are the WireGuard keys of members."""
+    for key in view.confined_keys:
+        if key not in taken:
+            yield key, WgPeer(key, (host_prefix(overlay_address(view.mesh, key)),))
+
     assigned = set(view.device_ipv4.values()) if view.served_devices else set()
     for device in view.served_devices:
         key = device.wireguard
@@ -162,7 +166,7 @@ def _reserved_addresses(view: View) -> set[IPv6Network]:
     list these keys as its devices, and a prefix for two WireGuard peers would block every change of the interface."""
     old_keys = (view.members[key].certified.former for key in view.rekeyed if key in view.members)
     keys = (*(device.wireguard for device in view.served_devices), *(each.wireguard for each in old_keys if each))
-    return {host_prefix(overlay_address(view.mesh, key)) for key in keys}
+    return {host_prefix(overlay_address(view.mesh, key)) for key in (*keys, *view.confined_keys)}
 
 
 def routes_of(

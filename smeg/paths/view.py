@@ -39,6 +39,10 @@ class View(Struct, frozen=True, dict=True):
     """The devices that have their tunnel with this node."""
     standby_keys: tuple[bytes, ...] = ()
     """The keys of devices for which this node is the spare peer. They may handshake here, but get no allowed IPs."""
+    confined_keys: tuple[bytes, ...] = ()
+    """The keys of disabled devices whose tunnels a firewall limits to DNS. They get only their IPv6 addresses."""
+    unconfined_keys: tuple[bytes, ...] = ()
+    """The keys of disabled devices that wait for that firewall. They keep their sessions, but get no allowed IPs."""
     ipv4: tuple[Route, ...] = ()
     """IPv4 networks behind members, as IPv4-mapped prefixes. They get allowed IPs here, but no routes."""
     ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
@@ -57,6 +61,11 @@ class View(Struct, frozen=True, dict=True):
     """The addresses of expired devices that an unsupported peer may still serve."""
     offered: frozenset[IPv6Network] = frozenset()
     """The subnets and bridged meshes that this node accepts, even those without a router. IPv4 is IPv4-mapped."""
+
+    @property
+    def disabled_keys(self) -> tuple[bytes, ...]:
+        """The keys of the disabled devices that are WireGuard peers. No report counts them as tunnels."""
+        return (*self.confined_keys, *self.unconfined_keys)
 
     def state_of(self, member: NodeKey) -> PathState:
         return self.states.get(member, DEFAULT_STATE)

@@ -59,6 +59,7 @@ class Bench:
         wait_for_value("the report", lambda: self.recorder.last, expected, 5)
 
     def listen(self) -> None:
+        self.actor.address.tell(m.DevicesServed(READY.mesh, ()))
         self.actor.address.tell(READY)
         self.reports(SERVED)
 

@@ -18,7 +18,7 @@ from smeg.model.host_setup.nft_text import TABLE
 _EXIT_SECONDS = 5.0
 _LIFT_ATTEMPTS = 50
 _SECONDS_PER_LIFT = 0.1
-_NO_NFTABLES = (errno.EPERM, errno.EPROTONOSUPPORT, errno.EINVAL, errno.EOPNOTSUPP)
+NO_NFTABLES = (errno.EPERM, errno.EPROTONOSUPPORT, errno.EINVAL, errno.EOPNOTSUPP)
 """The kernel has no nftables, or this process may not use it."""
 
 
@@ -27,7 +27,7 @@ def find_orphans(own_holder: int | None = None) -> dict[OtherProcess, set[str]]:
     try:
         names = table_holder.table_handles()
     except OSError as error:
-        if error.errno in _NO_NFTABLES:
+        if error.errno in NO_NFTABLES:
             return {}
         raise
 

@@ -13,6 +13,7 @@ import sys
 import threading
 from contextlib import suppress
 
+from actors.host.confinement import CONFINING_CHAIN
 from actors.host.edges import table_holder
 from actors.host.edges.orphaned_holders import find_orphans, kill_orphan
 from actors.host.packet_path import EXIT_CHAINS
@@ -22,7 +23,7 @@ from smeg.edges.system.other_process import OtherProcess
 from smeg.model.host_setup.host_plan import Filter
 from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN, TABLE, changed_elements, table_body, table_name
 
-_GUARD_CHAINS = (KILL_SWITCH_CHAIN, TARGETS_CHAIN)
+_GUARD_CHAINS = (KILL_SWITCH_CHAIN, TARGETS_CHAIN, CONFINING_CHAIN)
 """A table with one of these chains always gets a copy."""
 
 

@@ -7,7 +7,7 @@ handshake times are gossiped and saved in an annex. It changes on each connect o
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from actors.mesh.context import Behaviour, MeshContext
 from actors.mesh.devices.device_expiry import remembered_as_expired
@@ -15,7 +15,7 @@ from actors.mesh.devices.spare_peers import MAX_DEVICES_PER_SPARE, devices_with_
 from smeg import messages as m
 from smeg.errors import Problem
 from smeg.model.devices import handshake_reports
-from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, Device, valid_listing
+from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, Device, Listing, as_enabled, valid_listing
 from smeg.model.devices.handshake_reports import MAX_EPOCH, NO_HANDSHAKE, HandshakeReport, published_report
 from smeg.problems.members import DEVICE_KEY_CONFLICT, DEVICES_UNSERVED, TOO_MANY_DEVICES
 from smeg.util.core import Message
@@ -63,12 +63,14 @@ class ServedDevices(Behaviour):
         self._own_devices = own
         self._is_outdated = False
 
-        backed_up = self._devices_to_back_up()
+        backed_up = self._devices_to_back_up(context.facts.devices.values())
         context.spare_for = tuple(backed_up[:MAX_DEVICES_PER_SPARE])
         keys = {device.wireguard for device in (*own, *context.spare_for)}
-        limited = (context.facts.settings.disabled_past_end(device, context.wall()) for device in own)
-        enabled = (device for device in limited if device.details is None or not device.details.disabled)
-        self._served = m.DevicesServed(context.mesh, (*enabled, *context.spare_for), self._standby_devices(keys))
+        limited = [context.facts.settings.disabled_past_end(device, context.wall()) for device in own]
+        enabled = (device for device in limited if not _is_disabled(device))
+        clients = (*enabled, *context.spare_for)
+        disabled = self._disabled_devices(limited)
+        self._served = m.DevicesServed(context.mesh, clients, self._standby_devices(keys), disabled)
 
         self._problems = [*self._key_conflicts(), *self._role_problems()]
         count = len(backed_up)
@@ -78,8 +80,16 @@ class ServedDevices(Behaviour):
         self._update_at = _AT_ONCE if keys or self._reports else None
         return self._served
 
-    def _devices_to_back_up(self) -> list[Device]:
-        devices = self._context.facts.devices.values()
+    def _disabled_devices(self, own: Iterable[Device]) -> tuple[Device, ...]:
+        """The disabled ones among `own`, and among the devices whose spare this node would be if they were enabled.
+        Nobody routes to them, so both peers answer their queries, and neither takes over."""
+        facts = self._context.facts
+        of_others = [(peer, as_enabled(device)) for peer, device in facts.devices.values() if _is_disabled(device)]
+        backed_up = self._devices_to_back_up(of_others)[:MAX_DEVICES_PER_SPARE]
+        disabled = (*filter(_is_disabled, own), *backed_up)
+        return tuple(device for device in disabled if device.wireguard not in facts.evicted_devices)
+
+    def _devices_to_back_up(self, devices: Collection[Listing]) -> list[Device]:
         excluded = remembered_as_expired(self._context, (device for _, device in devices))
         excluded |= {device.wireguard for device in self._own_devices}
         others = ((peer, device) for peer, device in devices if device.wireguard not in excluded)
@@ -170,6 +180,10 @@ class ServedDevices(Behaviour):
                 name = directory.members[competitors[0]].record.name
                 message = f"members do not reach the device {device.name}, because {name} lists its key, too"
                 yield DEVICE_KEY_CONFLICT.problem(message, name=name)
+
+
+def _is_disabled(device: Device) -> bool:
+    return device.details is not None and device.details.disabled
 
 
 def _is_worth_publishing(old: HandshakeReport, new: HandshakeReport) -> bool:

@@ -46,7 +46,7 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     """Binds the device to its peer (`proofs.py`). Empty if the key was generated on the device."""
     file: FileInputs | None = None
     disabled: bool = False
-    """A disabled device keeps its name and its addresses, but no peer has a tunnel for it."""
+    """A disabled device keeps its name and its addresses, but can only resolve public names."""
     withheld_spare: bytes = b""
     """Holds `spare_wireguard` while the device is disabled and that field is empty. That is the stored form, from which
     1.9.0 restores the key when it enables the device."""

@@ -1,4 +1,4 @@
-"""A disabled device has no tunnel, but keeps its name and its addresses."""
+"""A disabled device has no tunnel on a host that cannot confine it, but keeps its name and its addresses."""
 
 import pytest
 
