@@ -134,8 +134,8 @@ def test_a_filter_on_the_peer_is_named_and_then_used_and_status_says_when_it_sto
     pi.reconfigure(deviceDns=None)
 
 
-def test_with_only_ranges_the_phone_keeps_the_local_network_and_its_names_at_home(town, made):
-    file = renew(town, "--networks", "ranges")["configuration"]
+def test_with_only_ranges_and_a_second_dns_server_the_phone_keeps_the_local_network_and_its_names_at_home(town, made):
+    file = renew(town, "--networks", "ranges", "--dns", f"mesh,{ROUTER}")["configuration"]
     opens(town, "192-168-1-20.pi", "nas")
     assert listed(town.pi, "outdated") == [[]]
     plug(town.world, town.phone.host, "192.168.1.30/24", "home")
