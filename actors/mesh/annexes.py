@@ -19,6 +19,7 @@ from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import MAX_COUNTER
 from smeg.errors import LocalError, Problem
 from smeg.model.addressing import ipv4, seniority
+from smeg.model.devices import device_log
 from smeg.model.devices.evictions import LABEL as EVICTED
 from smeg.model.routes import exit_chains, lan_addresses, shares, withheld_offers
 from smeg.model.routes.advertisement_budget import select_advertisements
@@ -72,7 +73,7 @@ class OwnAnnexes:
     def begin(self, record: OwnRecordWriter, on_disk: Iterable[Annex], now: float) -> None:
         self._writer = AnnexWriter(self._mesh, self._identity, record, on_disk)
         self._writer.merge(self._replicated.values())
-        self._resume_evictions(self._writer)
+        self._resume(self._writer)
         self._sign_at = now if self._writer.empty else now + RESTART_DELAY
 
     def set_advertisements(self, message: m.AdvertisementsChanged) -> None:
@@ -89,12 +90,15 @@ class OwnAnnexes:
         if has_newer:
             self.has_changes = True
             self._sign_at = max(self._sign_at, now + CONFLICT_DELAY)
-            self._resume_evictions(self._writer)
+            self._resume(self._writer)
         return has_newer
 
-    def _resume_evictions(self, writer: AnnexWriter) -> None:
-        """Restore the list of devices that this node has evicted, which is stored only in its annex."""
+    def _resume(self, writer: AnnexWriter) -> None:
+        """Restore the bodies that are stored only in annexes: the evicted devices, and the log of devices."""
         self._bodies[EVICTED] = self.body(EVICTED) or writer.body(EVICTED)
+        for label in device_log.LABELS:
+            if latest := max(self.body(label), writer.body(label), key=device_log.progress):
+                self._bodies[label] = latest
 
     def body(self, label: str) -> bytes:
         return self._bodies.get(label, b"")

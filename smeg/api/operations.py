@@ -88,6 +88,8 @@ def _parameters(http: Http, arguments: type) -> Iterator[Parameter]:
     yield parameter("request", Request)
     in_body = []
     for name, field in fields_of(arguments).items():
+        if name in http.internal:
+            continue
         if f"{{{name}}}" in http.path:
             in_path = Path(**field_documentation(arguments, name))
             yield parameter(name, Annotated[request_type(field.type), in_path])

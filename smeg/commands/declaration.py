@@ -33,14 +33,17 @@ class Http:
 
     `route` is like `PUT /meshes/{mesh}/alias`. `name` is the operation id, by default the name of the command or
     function. Arguments that are not in the path are query parameters for GET and DELETE. For other methods they are in
-    the body, unless `query` lists them.
+    the body, unless `query` lists them. The operation does not offer the `internal` ones, which the daemon sets.
     """
 
-    def __init__(self, route: str, name: str = "", status: int = 200, query: tuple[str, ...] = ()) -> None:
+    def __init__(
+        self, route: str, name: str = "", status: int = 200, query: tuple[str, ...] = (), internal: tuple[str, ...] = ()
+    ) -> None:
         self.method, self.path = route.split()
         self.name = name
         self.status = status
         self.query = query
+        self.internal = internal
 
 
 class Command(Generic[A, R]):

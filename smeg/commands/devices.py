@@ -222,7 +222,7 @@ PREPARE_DEVICE = Command(
 )  # fmt: skip
 
 
-class DeleteDeviceRequest(DeviceArguments):
+class DeleteDeviceRequest(DeviceArguments, _MayBeFromAdmin):
     wireguard: NotRequired[str]
     """Remove the device only if it has this public WireGuard key."""
 
@@ -233,7 +233,8 @@ class DeletedDevice(_ChangedDevice):
 
 DELETE_DEVICE = Command(
     "delete-static", DeleteDeviceRequest, DeletedDevice, "Remove a device that this node has added.",
-    actor="mesh", effect="update", http=Http("DELETE /meshes/{mesh}/devices/{name}", "delete_device"),
+    actor="mesh", effect="update",
+    http=Http("DELETE /meshes/{mesh}/devices/{name}", "delete_device", internal=("remote", "admin")),
 )  # fmt: skip
 
 
@@ -243,17 +244,17 @@ class SwitchedDevice(_ChangedDevice):  # A device that was disabled or enabled.
     """The name of the device's spare peer, which applies the change as soon as it hears of it."""
 
 
-class EnableDeviceRequest(DeviceArguments, _MayBeFromAdmin):
-    """The peer records which admin has enabled the device."""
+class SwitchDeviceRequest(DeviceArguments, _MayBeFromAdmin):
+    """The peer records which admin has disabled or enabled the device."""
 
 
 DISABLE_DEVICE = Command(
-    "disable-device", DeviceArguments, SwitchedDevice,
+    "disable-device", SwitchDeviceRequest, SwitchedDevice,
     "Suspend a device of this node. It keeps its name and its addresses.",
     actor="mesh", effect="update",
 )  # fmt: skip
 ENABLE_DEVICE = Command(
-    "enable-device", EnableDeviceRequest, SwitchedDevice,
+    "enable-device", SwitchDeviceRequest, SwitchedDevice,
     "Let a disabled device connect again, with the file that it has.",
     actor="mesh", effect="update",
 )  # fmt: skip

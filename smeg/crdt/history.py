@@ -1,4 +1,4 @@
-"""Derives the audit log of a mesh: the changes of its members, admins and settings, each with its time and signer.
+"""Derives the audit log of a mesh: the changes of its members, devices, admins and settings, with time and signer.
 
 The log is computed from the replicated signed documents. Only each node's latest admission, change, eviction and leave
 are known, so the log is bounded by the replica. Admins sign lists of the entry ids that they know
@@ -12,12 +12,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import partial
-from operator import attrgetter
 
 from smeg.commands.admins import History, HistoryRow
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.crdt.admins import is_founder
 from smeg.crdt.document_store import DocumentStore
+from smeg.crdt.history_devices import device_documents, device_entries
 from smeg.crdt.history_entry import HistoryEntry, HistoryEvent
 from smeg.crdt.history_subjects import Subjects
 from smeg.documents.addresses import node_id
@@ -29,13 +29,21 @@ from smeg.documents.removes import AdminChange, AdminDocument, HistoryList, Invi
 from smeg.documents.signed_settings import complete_versions
 from smeg.documents.signing import document_hash
 from smeg.model.addressing.ipv4 import unmapped
+from smeg.model.devices.device_log import DeviceChange
 from smeg.model.settings.setting_kinds import kind_of_setting
 
 
 def entries(store: DocumentStore) -> list[HistoryEntry]:
     """All entries, the oldest first."""
-    unsorted = [*_node_entries(store), *_admin_entries(store), *_setting_entries(store)]
-    return sorted(unsorted, key=attrgetter("at", "what", "about", "version", "by", "detail"))
+    unsorted = [*_node_entries(store), *_admin_entries(store), *_setting_entries(store), *device_entries(store)]
+    return sorted(unsorted, key=_order)
+
+
+def _order(entry: HistoryEntry) -> tuple[int, str, bytes, int, bytes, str]:
+    if isinstance(entry.what, DeviceChange):
+        # Within one second, a peer's log has the order of a device's events.
+        return entry.at, DeviceChange.ADDED, entry.name.encode(), entry.version, entry.by, entry.detail
+    return entry.at, entry.what, entry.about, entry.version, entry.by, entry.detail
 
 
 def _node_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
@@ -149,7 +157,7 @@ def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
     """The ids of the entries that an admin lists.
 
     `CHANGED` is not listed: it cannot be hidden, because the node's record refers to the new certificate. The entries
-    of settings are not listed, because 1.9.0 would report them as missing. Nor are `ephemeral` entries,
+    of settings and devices are not listed, because 1.9.0 would report them as missing. Nor are `ephemeral` entries,
     which would be missing after garbage collection.
     """
     listed_events = set(HistoryEvent) - {HistoryEvent.CHANGED}
@@ -199,7 +207,7 @@ def documents(store: DocumentStore) -> list[bytes]:
             signers.append(invite)
 
     statements = (*replica.records.values(), *replica.admin_documents.values(), *replica.leaves.values())
-    return [*store.chain.ancestry(signers), *(statement.raw for statement in statements)]
+    return [*store.chain.ancestry(signers), *(statement.raw for statement in statements), *device_documents(store)]
 
 
 def history_response(store: DocumentStore, with_documents: bool) -> History:

@@ -234,13 +234,10 @@ class Model:
         return self.find(name, self.devices if typed_on.id in self.admins else self.devices_of(typed_on))
 
     def is_taken(self, name, peer):
-        """Whether a new device cannot have this name: its peer has one, or it would outrank temporary namesakes."""
-        if any(each.name == name for each in self.devices_of(peer)):
-            return True
-        members = list(filter(self.is_valid, self.nodes.values()))
-        present = [*members, *(each for member in members for each in self.devices_of(member))]
-        namesakes = [each for each in present if each.name == name]
-        return bool(namesakes) and all(each.is_temporary for each in namesakes) and not peer.is_temporary
+        """Whether a new device cannot have this name, because a machine that has not departed has it."""
+        holders = (each for each in self.machines if each.name == name)
+        is_own = any(each.name == name for each in self.devices_of(peer))
+        return is_own or any(self.listing(each) in ("shown", "forgotten", "unserved") for each in holders)
 
     def admits(self, token, machine):
         """An admin could lift an expiry, and would pass its role to another owner."""

@@ -14,6 +14,7 @@ import pytest
 from smeg.errors import LocalError
 from tests.api.api_service import Service, api_program, api_service
 from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
+from tests.helpers.namesakes import rename_saved_device
 from tests.helpers.nodes import wait_for
 
 MESH = "/api/v2/meshes/paris"
@@ -175,9 +176,15 @@ def test_a_phone_behind_another_node_is_evicted(api: Service, daemons: list[Daem
 
 
 def test_a_name_on_two_peers_needs_the_peer(api: Service, daemons: list[Daemon]) -> None:
-    for daemon in daemons[:2]:
-        daemon.does("device", "add", "paris", "twin", "--peer", daemon.name)
-    wait_for("both are listed", lambda: len(api.get(f"{MESH}/devices")["devices"]) == 2, 10)
+    def names() -> list[str]:
+        return sorted(row["name"] for row in api.get(f"{MESH}/devices")["devices"])
+
+    for daemon, name in zip(daemons, ("twin", "other"), strict=False):
+        daemon.does("device", "add", "paris", name, "--peer", daemon.name)
+    wait_for("both are listed", lambda: names() == ["other", "twin"], 10)
+    assert api.refuses("POST", f"{MESH}/devices", {"name": "other"}) == (409, "name-taken")
+    rename_saved_device(daemons[1], "other", "twin")
+    wait_for("both have one name", lambda: names() == ["twin", "twin"], 30)
     twin = f"{MESH}/devices/twin"
     for request in (("PUT", f"{twin}/disabled"), ("DELETE", f"{twin}/disabled"), ("POST", f"{twin}/files", {})):
         assert api.refuses(*request)[1] == "ambiguous-node"

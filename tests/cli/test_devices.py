@@ -204,16 +204,6 @@ def test_a_file_that_is_not_handed_over_does_not_remove_a_later_device_of_that_n
 
 
 @pytest.mark.slow
-def test_a_name_that_is_in_use_gets_a_warning_with_the_long_name(pair: Pair) -> None:
-    one, two = pair
-    assert " phone.home.smeg" in typed(one, "device", "add", "phone").stderr
-    wait_for("the other peer knows", lambda: "phone" in listed(two), 10)
-    for name, owner in (("phone", "a device of one"), ("one", "the member one")):
-        warning = f"warning: {name} is also the name of {owner}; to reach this device, use {name}.two.home.smeg"
-        assert warning in typed(two, "device", "add", name).stderr
-
-
-@pytest.mark.slow
 def test_a_key_from_the_device_gives_a_file_without_a_private_key(pair: Pair) -> None:
     one, _ = pair
     done = typed(one, "device", "add", "phone", "--public-key", KEY, "--expires", "1h")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.crdt.history_entry import HistoryEvent
+from smeg.model.devices.device_log import DeviceChange
 from smeg.model.settings.setting_kinds import KINDS
 from tests.cli.commands import on_terminal, run
 from tests.helpers.canned_daemon import CannedDaemon
@@ -66,7 +67,7 @@ def test_a_terminal_gets_a_sentence_for_each_entry_below_its_day(daemon: CannedD
 
 @pytest.mark.slow
 def test_every_kind_of_entry_has_a_sentence_and_a_pipe_keeps_its_released_word(daemon: CannedDaemon) -> None:
-    kinds = [*map(str, HistoryEvent), *(kind.event for kind in KINDS)]
+    kinds = [*map(str, HistoryEvent), *map(str, DeviceChange), *(kind.event for kind in KINDS)]
     _day, *lines = shown_on_terminal(daemon, [{**ENTRY, "what": kind} for kind in kinds])
     assert len(lines) == len(kinds)
     assert [line for line in lines if "-" in line or " signed " in line] == []

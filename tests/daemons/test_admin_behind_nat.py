@@ -102,10 +102,9 @@ def test_a_peer_whose_owner_has_switched_this_off_is_passed_over(daemons):
         for daemon in (refusing, other):
             daemon.configure(remoteDevices=daemon is other)
             daemon.ask("reload")
-        assert laptop.does("device", "add", "tablet")["via"] == other.name
+        assert laptop.does("device", "add", f"tablet-{other.name}")["via"] == other.name
     assert laptop.refuses("device", "disable", "phone").code == "remote-devices-off"
-    assert laptop.refuses("device", "disable", "tablet").code == "ambiguous-node"
-    assert laptop.does("device", "disable", "tablet.second")["changed"]
+    assert laptop.does("device", "disable", "tablet-second.second")["changed"]
 
 
 def test_commands_at_once_all_take_effect(daemons):

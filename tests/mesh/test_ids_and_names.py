@@ -11,6 +11,7 @@ from smeg.acl.signed_rules import rules_of
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import wireguard_text
 from smeg.documents.signed_settings import highest_versions
+from smeg.util.replacing import replace
 from tests.mesh.worlds import quick_mesh, refusal
 
 pytestmark = pytest.mark.slow
@@ -76,7 +77,12 @@ def test_rules_stay_valid_whatever_names_a_member_takes() -> None:
     text = f"groups: {{ops: [{good.name}]}}\nallow: [{{from: ops, ports: 22}}]\n"
     admin.ask("rules-apply", mesh="demo", text=text)
     take_name(world, bad, "alias", "ops")
-    take_name(world, bad, "device", good.name)
+    take_name(world, bad, "device", "phone")
+    bad.kill()  # A daemon refuses the name of a member, so it comes from the disk.
+    (stored,) = bad.disk.load().meshes
+    bad.disk.save_mesh(replace(stored, devices=(replace(stored.devices[0], name=good.name),)))
+    bad.start()
+    world.run(30.0)
     admin.ask("rules-apply", mesh="demo", text=text.replace("22", "80"), replace=True)
     world.run(1.0)
     assert signed_names(admin) == {good.name: (node_id(good.key)[:13],)}

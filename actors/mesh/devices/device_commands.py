@@ -15,14 +15,16 @@ from actors.mesh.changes import Change
 from actors.mesh.command_handlers import method_handles
 from actors.mesh.context import MeshContext
 from actors.mesh.devices.better_peer import better_peer
-from actors.mesh.devices.device_files import check_takes_no_name, prepare_config, with_config_file
+from actors.mesh.devices.device_files import prepare_config, with_config_file
 from actors.mesh.devices.device_identity import (
     admin_action,
+    log_event,
     plan_device,
     sign_new_device,
     with_address,
     with_verified_key,
 )
+from actors.mesh.devices.device_names import check_name_is_free
 from actors.mesh.devices.device_renewal import carry_over, inherit_details
 from actors.mesh.devices.served_devices import ServedDevices
 from actors.mesh.devices.spare_peers import describe_spare_peer, with_spare_peer
@@ -34,9 +36,10 @@ from smeg.documents.certificates import CERTIFICATE_LIFETIME, Role
 from smeg.documents.keys import NodeKey, from_wireguard_text, wireguard_text
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import exported_device_address
-from smeg.model.devices import device_list
-from smeg.model.devices.details import AdminAction, DeviceDetails
+from smeg.model.devices import device_list, device_log
+from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, NEVER, Device, spare_peer_of, still_valid
+from smeg.model.devices.device_log import DeviceChange, DeviceEvent
 from smeg.model.devices.numbers import address_in_file
 from smeg.model.settings.tags import GUEST
 from smeg.problems.clock_check import check_clock, utc_text
@@ -128,18 +131,19 @@ class DeviceCommands:
         if not added.is_listed:
             message = f"this peer already has {len(others)} devices, and no room for another from `export --static`"
             raise LocalError("too-many-static", message, "use `smeg-cli device add`, or another peer")
-        return self._save_new(others, added)
+        return self._save_new(others, added, log_event(self._context, DeviceChange.ADDED, added, {}))
 
     @method_handles(commands.ADD_DEVICE)
     def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
         others, added = self._new_device(arguments, self._expiry(arguments, default=NEVER))
         details = replace(self._details(added, arguments), guest=self._is_for_guest(arguments))
         added = replace(added, details=with_address(self._context, details, added.is_listed))
+        event = log_event(self._context, DeviceChange.ADDED, added, arguments)
         if arguments.get("remote"):  # That admin signs the tags itself.
-            return self._save_new(others, added)
+            return self._save_new(others, added, event)
 
         documents, access = sign_new_device(self._context, self._context.directory.own, added, arguments)
-        change = self._save_new(others, added, documents)
+        change = self._save_new(others, added, event, documents)
         assert change.response is not None
         return replace(change, response={**change.response, **access})
 
@@ -169,7 +173,7 @@ class DeviceCommands:
         details = replace(self._details(new, arguments, old), guest=was_guest or GUEST in arguments.get("tags", ()))
         new = replace(new, details=inherit_details(context, details, old))
         documents = () if arguments.get("remote") else carry_over(context, old, new, resolved_tags(context, arguments))
-        return self._save_new(others, new, documents)
+        return self._save_new(others, new, log_event(context, DeviceChange.RENEWED, new, arguments), documents)
 
     def _is_for_guest(self, arguments: AddDeviceRequest) -> bool:
         if arguments.get("remote"):  # That admin has decided it.
@@ -198,7 +202,7 @@ class DeviceCommands:
         directory = self._context.directory
         directory.facts.settings.dns_records.check_is_free(name, directory.mesh_name)
         others, new = self._append(self._committer.stored.devices, name, arguments["wireguard"], expires)
-        check_takes_no_name(self._context, new)
+        check_name_is_free(self._context, name, directory.own)
         return others, new
 
     def _append(self, devices: tuple[Device, ...], name: str, key: str, expires: int) -> tuple[list[Device], Device]:
@@ -215,7 +219,9 @@ class DeviceCommands:
         fits = self._context.publisher.annexes.fits(device_list.LABEL, device_list.body(listed))
         return others, replace(new, is_listed=fits and len(listed) <= device_list.MAX_LISTED)
 
-    def _save_new(self, others: list[Device], new: Device, documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
+    def _save_new(
+        self, others: list[Device], new: Device, event: DeviceEvent, documents: tuple[bytes, ...] = ()
+    ) -> Change[AddedDevice]:
         mesh = self._context.mesh
         publisher = self._context.publisher
         self._context.expired_devices.pop(new.name, None)
@@ -237,7 +243,7 @@ class DeviceCommands:
             response["spare"] = describe_spare_peer(members[spare])
 
         # After an error, the saved key would stay without its file.
-        return replace(self._save_devices((*others, new), response), documents=documents, annexes_may_fail=True)
+        return replace(self._save_devices((*others, new), response, event), documents=documents, annexes_may_fail=True)
 
     @method_handles(commands.DELETE_DEVICE)
     def delete(self, arguments: commands.DeleteDeviceRequest) -> Change[DeletedDevice]:
@@ -247,17 +253,18 @@ class DeviceCommands:
         if not before:  # A former peer may still remove its devices.
             self._check_is_peer()
         devices = without_device(before, name)
-        keys = [wireguard_text(each.wireguard) for each in before if each.name == name]
-        if arguments.get("wireguard") not in (None, *keys):
+        removed = next(each for each in before if each.name == name)
+        if arguments.get("wireguard") not in (None, wireguard_text(removed.wireguard)):
             raise LocalError("device-changed", f"{name} has another key", "see `smeg-cli device list`")
-        return self._save_devices(devices, DeletedDevice(name=arguments["name"], changed=True))
+        event = log_event(self._context, DeviceChange.REMOVED, removed, arguments)
+        return self._save_devices(devices, DeletedDevice(name=arguments["name"], changed=True), event)
 
     @method_handles(commands.DISABLE_DEVICE)
-    def disable(self, arguments: commands.DeviceArguments) -> Change[SwitchedDevice]:
-        return self._set_disabled(self._own_device(arguments["name"]), disabled=True)
+    def disable(self, arguments: commands.SwitchDeviceRequest) -> Change[SwitchedDevice]:
+        return self._set_disabled(self._own_device(arguments["name"]), arguments, disabled=True)
 
     @method_handles(commands.ENABLE_DEVICE)
-    def enable(self, arguments: commands.EnableDeviceRequest) -> Change[SwitchedDevice]:
+    def enable(self, arguments: commands.SwitchDeviceRequest) -> Change[SwitchedDevice]:
         context = self._context
         device = self._own_device(arguments["name"])
         restriction = context.facts.settings.restriction_of_device(device)
@@ -265,10 +272,10 @@ class DeviceCommands:
             message = f"the access of {device.name} expired on {utc_text(restriction.ends or 0)}"
             hint = f"ask an admin to run `smeg-cli grant {context.directory.mesh_name} {device.name} --lasts DURATION`"
             raise LocalError("device-expired", message, hint)
-        return self._set_disabled(device, disabled=False, action=admin_action(context, arguments))
+        return self._set_disabled(device, arguments, disabled=False)
 
     def _set_disabled(
-        self, device: Device, disabled: bool, action: AdminAction | None = None
+        self, device: Device, arguments: commands.SwitchDeviceRequest, disabled: bool
     ) -> Change[SwitchedDevice]:
         if device.details is None:
             message = f"{device.name} is from `export --static`, so it cannot be disabled or enabled"
@@ -276,14 +283,15 @@ class DeviceCommands:
 
         details = device.details.with_disabled(disabled)
         if device.details.disabled and not disabled:
-            details = replace(details, last_enabled=action)
+            details = replace(details, last_enabled=admin_action(self._context, arguments))
         after = replace(device, details=details)
 
         spare = self._context.directory.members.get(NodeKey(device.details.spare))
         spare_name = spare.record.name if spare else None
         response = SwitchedDevice(name=device.name, spare=spare_name, changed=after != device)
         devices = tuple(after if each is device else each for each in self._committer.stored.devices)
-        return self._save_devices(devices, response)
+        what = DeviceChange.DISABLED if disabled else DeviceChange.ENABLED
+        return self._save_devices(devices, response, log_event(self._context, what, after, arguments))
 
     def _own_device(self, text: str) -> Device:
         """The valid device of this node that is called NAME or NAME.PEER. Raises `LocalError`."""
@@ -322,11 +330,19 @@ class DeviceCommands:
         peers = sorted(member.record.name for member in directory.members.values() if member.role is Role.PEER)
         return f"run this on a peer: {', '.join(peers[:_PEERS_SHOWN]) or 'the mesh has none at the moment'}"
 
-    def _save_devices(self, devices: tuple[Device, ...], response: _R) -> Change[_R]:
+    def _save_devices(self, devices: tuple[Device, ...], response: _R, event: DeviceEvent) -> Change[_R]:
         """The response waits for the annexes, because all lists of devices are read from them."""
         files = self._committer.stored
-        if devices != files.devices:
+        has_changed = devices != files.devices
+        if has_changed:
             if _may_lack_devices(self._context):
                 response["warning"] = _AFTER_RESTORE
             files = replace(files, devices=devices, copied_devices=b"")
-        return Change(files=files, response=response, waits_for_annexes=True, on_saved=lambda now: self.announce())
+
+        def publish(now: float) -> list[Message]:
+            if has_changed:
+                annexes = self._context.publisher.annexes
+                annexes.set(*device_log.append(map(annexes.body, device_log.LABELS), event))
+            return self.announce()
+
+        return Change(files=files, response=response, waits_for_annexes=True, on_saved=publish)

@@ -19,7 +19,6 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.files import FileInputs, FileOptions, best_endpoint
 from smeg.model.membership.name_resolution import names_of
-from smeg.model.membership.precedence import tenure_of
 from smeg.model.settings.tags import GUEST, tags_of_device
 from smeg.util.dns_labels import label_or_text
 from smeg.util.replacing import replace
@@ -86,24 +85,6 @@ def _others_with_name(context: MeshContext, name: str) -> list[str]:
         *(f"the member {member.record.name}" for member in members.values() if name in names_of(member)),
         *(f"a device of {members[peer].record.name}" for peer in peers if peer != own),
     ]
-
-
-def check_takes_no_name(context: MeshContext, new: Device) -> None:
-    """Raises `LocalError` if a new device would take its name from a temporary machine."""
-    facts = context.facts
-    own = context.directory.own
-    tenures = [tenure_of(member) for member in facts.members.values() if new.name in names_of(member)]
-    for peer, device in facts.devices.values():
-        primary_peer = device.primary_peer or peer
-        if device.name == new.name and primary_peer != own:
-            tenures.append(facts.tenure_of_device(peer, device))
-    if not tenures or own not in facts.members:
-        return
-
-    takes_precedence = facts.tenure_of_device(own, new) < min(tenures)
-    if takes_precedence:
-        message = f"the new device would take the name {new.name} from {_others_with_name(context, new.name)[0]}"
-        raise LocalError("name-taken", message, "choose another name")
 
 
 def with_config_file(context: MeshContext, details: DeviceDetails, arguments: AddDeviceRequest) -> DeviceDetails:

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from typing import Any
 
 from actors.mesh.context import MeshContext
 from actors.mesh.newcomers import Newcomer, end_replaced_reach, plan_newcomer
 from actors.mesh.restricting import end_warnings, sign_restriction
-from smeg.commands.devices import AddDeviceRequest, DeviceAccess, EnableDeviceRequest
+from smeg.commands.devices import AddDeviceRequest, DeviceAccess, SwitchDeviceRequest
 from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, from_base64_or_empty
 from smeg.errors import LocalError
 from smeg.model.devices.details import AdminAction, DeviceDetails
 from smeg.model.devices.device_list import Device, listed_by_anybody, spare_peer_of
+from smeg.model.devices.device_log import DeviceChange, DeviceEvent
 from smeg.model.devices.numbers import choose_address
 from smeg.model.devices.proofs import is_proven
 from smeg.model.settings import restrictions, tags
@@ -46,7 +48,7 @@ def with_address(context: MeshContext, details: DeviceDetails, is_listed: bool =
     return replace(details, ipv4=str(address), added=context.setting_signer.mesh_time())
 
 
-def admin_action(context: MeshContext, request: AddDeviceRequest | EnableDeviceRequest) -> AdminAction | None:
+def admin_action(context: MeshContext, request: AddDeviceRequest | SwitchDeviceRequest) -> AdminAction | None:
     """The record of a request that this peer runs now. None if it is not from an admin."""
     if request.get("remote"):
         admin = request.get("admin")
@@ -55,6 +57,21 @@ def admin_action(context: MeshContext, request: AddDeviceRequest | EnableDeviceR
     else:
         return None
     return AdminAction(admin, context.setting_signer.mesh_time()) if admin else None
+
+
+def log_event(context: MeshContext, what: DeviceChange, device: Device, request: Mapping[str, Any]) -> DeviceEvent:
+    """The entry in this peer's log for a request that it runs now. `device` already shows the change."""
+    details = device.details or DeviceDetails(device.wireguard)
+    actions = {
+        DeviceChange.ADDED: details.key_made,
+        DeviceChange.RENEWED: details.key_made,
+        DeviceChange.ENABLED: details.last_enabled,
+    }
+    # By the equal time, `history` knows that the details and the log describe one command.
+    action = actions.get(what)
+    at = action.at if action else context.setting_signer.mesh_time()
+    admin = request.get("admin", "") if request.get("remote") else ""
+    return DeviceEvent(what, at, device.name, device.wireguard, admin)
 
 
 def plan_device(context: MeshContext, request: AddDeviceRequest) -> Newcomer:

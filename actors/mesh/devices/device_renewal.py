@@ -83,8 +83,10 @@ def carry_over(
 
     wanted_tags = tags.apply_change(old_tags, tags.parse_tags(new_tags), revoke=False)
     documents, _ = change_tags(context, peer, new, wanted_tags)
-    revocations, _ = change_tags(context, peer, old, old_tags, revoke=True)
-    documents += revocations
+    if old_tags:
+        old_state = context.directory.setting(tags.device_setting_name(peer, old))
+        emptied = tags.replaced_device_value(old, old_state)
+        documents += context.setting_signer.sign_change(old_state, lambda _: emptied).documents
     if restriction != NO_RESTRICTION:
         state = context.directory.setting(restrictions.device_setting_name(new))
         documents += context.setting_signer.sign_change(state, lambda _: write_restriction(restriction)).documents

@@ -15,6 +15,7 @@ from msgspec import Struct
 from actors.mesh.changes import Change
 from actors.mesh.context import Behaviour, MeshContext
 from actors.mesh.devices.device_identity import plan_device, sign_new_device
+from actors.mesh.devices.device_names import check_name_is_free
 from actors.mesh.devices.device_renewal import carry_over, check_renewable
 from actors.mesh.devices.peer_choice import find_peer
 from actors.mesh.devices.remote_protocol import ID_BYTES, DeviceRequest, RequestVerifier, read_response, remote_command
@@ -31,6 +32,7 @@ from smeg.messages.remote_replies import MAX_BODY
 from smeg.model.devices.device_list import Device, published_devices
 from smeg.model.settings.tags import GUEST, tags_of_device
 from smeg.util.core import Message
+from smeg.util.dns_labels import label_or_text
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 from smeg.wire.payloads import PayloadKind, expect, unpack
@@ -81,6 +83,8 @@ class RemoteCommands(Behaviour):
         resolved_tags(context, arguments)  # Refuse invalid tags before the peer changes anything.
         for_peer = arguments
         if command is commands.ADD_DEVICE:
+            # The peer may know less than this node.
+            check_name_is_free(context, label_or_text(arguments["name"]), peer.key)
             planned = plan_device(context, cast("commands.AddDeviceRequest", arguments))
             if planned.is_guest:  # The peer announces that, also if the tag is only inherited.
                 for_peer = {**arguments, "tags": [GUEST]}

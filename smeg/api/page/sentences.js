@@ -52,6 +52,11 @@ const CHANGES = {
   "reach-changed": ["BY changed the reach of NAME"],
   "limit-changed": ["BY changed the access of NAME"],
   "names-changed": ["BY changed a DNS record"],
+  "device-added": ["BY added the device NAME", "good"],
+  "device-renewed": ["BY renewed the device NAME"],
+  "device-disabled": ["BY disabled the device NAME"],
+  "device-enabled": ["BY enabled the device NAME"],
+  "device-removed": ["BY removed the device NAME"],
   "device-evicted": ["BY evicted the device NAME", "bad"],
 };
 

@@ -45,6 +45,11 @@ _SENTENCES = {
     "reach-changed": "{signer} set the reach of {subject}",
     "limit-changed": "{signer} changed the access of {subject}",
     "names-changed": "{signer} changed a DNS record",
+    "device-added": "{signer} added the device {subject}",
+    "device-renewed": "{signer} renewed the device {subject}",
+    "device-disabled": "{signer} disabled the device {subject}",
+    "device-enabled": "{signer} enabled the device {subject}",
+    "device-removed": "{signer} removed the device {subject}",
     "device-evicted": "{signer} evicted the device {subject}",
 }
 """The sentence that a terminal shows for each kind of entry."""
@@ -70,7 +75,8 @@ def history(settings: CliSettings, mesh: str | None, export_to: Path | None, to_
     """Show the audit log: joins, evictions and changes by admins.
 
     Each line has the time of a change, and who signed it. The log covers members, devices, admins, tags, access rules,
-    DNS records and the IPv4 network. Only a node's latest entries of each kind are kept.
+    DNS records and the IPv4 network. Only a node's latest entries of each kind are kept, and a peer's last 500 about
+    its devices. The peer signs those, so a line that names an admin says "according to" that peer.
 
     The exit status is 3 if an entry that an admin has listed is missing, or if a signature in FILE is invalid.
     """

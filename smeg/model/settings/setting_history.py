@@ -74,10 +74,16 @@ def tag_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[
         if not owner or has_original:
             continue
 
+        key, name = tags.device_in(each.name, each.value)
+        if key and not granted and tags.is_replaced_device_value(each.value):
+            summary = "tags moved to its new key"
+            detail = f"for one of its devices, {summary}"
+            yield HistoryLine(each, detail, subject=owner, device=key, device_name=name, summary=summary)
+            continue
+
         detail = f"tags: {', '.join(sorted(granted))}" if granted else "no tags"
         if tags.is_device_setting(each.name):
             detail = f"for one of its devices, {detail}"
-        key, name = tags.device_in(each.name, each.value)
         yield HistoryLine(each, detail, subject=owner, device=key, device_name=name, tags=frozenset(granted))
 
 

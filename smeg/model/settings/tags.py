@@ -111,9 +111,22 @@ def device_value(device: Device, state: MergedState, tags: frozenset[str]) -> by
     return merged_device_tags(device, state).next_value(tags, device_admission_id(device), name=device.name)
 
 
+def replaced_device_value(device: Device, state: MergedState) -> bytes:
+    """The value that takes all tags from the old key of a renewed device, and tells the audit log why."""
+    merged = merged_device_tags(device, state)
+    return merged.next_value(NONE, device_admission_id(device), name=device.name, replaced=True)
+
+
+def is_replaced_device_value(value: bytes) -> bool:
+    with suppress(ValueError):
+        return msgspec.convert(parse_json(value), _DeviceValue).replaced
+    return False
+
+
 class _DeviceValue(msgspec.Struct):
     entrance: str
     name: str = ""  # Empty if signed before 1.8.0.
+    replaced: bool = False
 
 
 def tagged_devices(settings: Mapping[str, MergedState]) -> Iterator[tuple[NodeKey, Device]]:
