@@ -31,7 +31,7 @@ INVITATIONS = {
     "database": "--tag server",
     "nas": "--tag server --role client --prefix 192.168.7.0/24",
     "laptop": "--owner ada --role client",
-    "desktop": "--owner bob --lasts 30d --role client",
+    "desktop": "--owner bob --role client",
 }
 """`gateway` creates the mesh, and invites the others with these options."""
 
@@ -53,7 +53,7 @@ def build_mesh(world: World) -> Machines:
     for name, options in INVITATIONS.items():
         code = machines.paste("gateway", f"smeg-cli invite --code {options}")
         machines.paste(name, with_code(f"smeg-cli up {EXAMPLE}", code))
-    machines.paste("gateway", "smeg-cli exit offer; smeg-cli backup home.backup")
+    machines.paste("gateway", "smeg-cli grant desktop --lasts 30d; smeg-cli exit offer; smeg-cli backup home.backup")
     machines.paste("nas", "smeg-cli share 192.168.7.0/24")
     phone.up(machines["gateway"].run(["smeg-cli", "device", "add", "phone", "--owner", "ada"]).stdout)
     wait_for("the phone reaches the NAS", lambda: phone.pings("nas.home.smeg"), 20)

@@ -26,8 +26,11 @@ def measure(size: int) -> Iterator[tuple[str, str]]:
         wait_until_all_alive(peers, MESH)
         admin.call("admin-add", mesh=MESH, node="nas")
         admin.cli("converge", "--wait")
-        runners = {"the whole command": admin.cli, "without the start of Python": admin.cli_in_process}
-        seconds = {label: [] for label in runners}
+        runners: dict[str, Callable[..., object]] = {
+            "the whole command": admin.cli,
+            "without the start of Python": admin.cli_in_process,
+        }
+        seconds: dict[str, list[float]] = {label: [] for label in runners}
         visitors = (f"visitor{number}" for number in count())
         for numbers in (range(size // 10), range(size // 10, size)):
             for number in numbers:
