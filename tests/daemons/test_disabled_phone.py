@@ -144,3 +144,31 @@ def test_the_spare_answers_too_until_the_phone_is_removed(home: Home) -> None:
         wait_for("only the member has a tunnel", lambda node=node: len(node.wireguard_peers()) == 1, 20)  # type: ignore[misc]
     assert not home.finds(SITE)
     assert home.received("closed") == 0
+
+
+@pytest.mark.long
+def test_an_expired_phone_has_public_dns_under_access_rules_until_it_is_extended(home: Home) -> None:
+    peer = home.peer
+    peer.cli_in_process("device", "enable", MESH, "phone")
+    peer.cli_in_process("rules", "apply", MESH, "-", "--yes", input="allow: [{from: all, to: all, ports: 7000/udp}]")
+    home.wait_until_open("ruled")
+    peer.cli_in_process("grant", MESH, "phone", "--lasts", "5s")
+    for file in ("configuration", "spare_configuration"):
+        home.phone.up(home.made[file])
+        home.wait_for_public_dns()
+        home.send("closed")
+
+    home.phone.up(home.made["configuration"])
+    peer.cli_in_process("grant", MESH, "phone", "--lasts", "1h")
+    home.wait_until_open("again")
+    assert home.received("closed") == 0
+
+
+@pytest.mark.long
+def test_a_peer_that_cannot_load_the_table_has_no_tunnel_for_the_phone(home: Home) -> None:
+    peer = home.peer
+    peer.kill9()
+    sh(peer.host, 'mount --bind /dev/null "$(realpath "$(command -v nft)")"')
+    peer.launch()
+    wait_for_value("the number of tunnels", lambda: len(peer.wireguard_peers()), 1, 30)
+    assert not home.finds(SITE)

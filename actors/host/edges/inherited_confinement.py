@@ -34,6 +34,8 @@ def read_confined() -> set[IPv6Network]:
 
 def _read_set(table: str) -> list[IPv6Network]:
     listed = run(["nft", "list", "set", "inet", table, CONFINED_SET], timeout=TIMEOUT_SECONDS)
+    if listed.is_missing:
+        return []  # Without `nft`, this daemon cannot replace the table, either.
     found = _ELEMENTS.search(listed.output)
     if found is None:
         raise OSError(f"cannot read the disabled devices in the nftables table {table}: {listed.error}")

@@ -25,8 +25,12 @@ exec "$@"
 """Runs a command on a system that has no names for protocols, ports and routing tables."""
 TABLES = """
 import json, sys
+from ipaddress import ip_network
 from pathlib import Path
+from actors.host.edges.inherited_confinement import read_confined
 from actors.host.edges.tables import Tables, fallback_filtering
+from actors.host.plan import plan_host
+from smeg.model.host_setup.host_plan import HostFacts, HostSettings
 from smeg.acl.nft_table import open_filter, rules_filter
 from smeg.model.settings.enforced_rules import FallbackPolicy
 from smeg.acl.targets import targets
@@ -38,6 +42,9 @@ from tests.acl.entities import ENTITIES, MESH, RANGE, key
 everything_at_once_is_set_up(Path(sys.argv[1]))
 
 tables = Tables()
+_, plan = plan_host(HostSettings(), [], HostFacts(), confined=frozenset([ip_network("fd00::1")]))
+assert not tables.ensure_main_table(plan.packet_path, ()) and not tables.owned.error, tables.owned.error
+assert read_confined() == {ip_network("fd00::1")}
 assert tables.ensure_rules("smeg-x", None) is None and fallback_filtering("smeg-x") is FallbackPolicy.CLOSED
 assert tables.ensure_rules("smeg-x", open_filter("smeg-x")) is None
 ports = ["icmp", "ssh", "53/udp", "20-30"]
