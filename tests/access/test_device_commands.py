@@ -4,20 +4,9 @@ import pytest
 
 from smeg.util.replacing import replace
 from tests.access.company import Company
+from tests.access.namesakes import with_two_phones
 
 pytestmark = pytest.mark.slow
-
-
-def with_two_phones(hosts=2):
-    world = Company(hosts)
-    admin, peer, *_ = world.hosts
-    world.hire(peer)
-    world.cut_off(peer)
-    for host in (admin, peer):
-        host.add_device("phone")
-    world.cut_off()
-    assert world.run(120, lambda: len(admin.view.facts.devices) == len(peer.view.facts.devices) == 2)
-    return world.hosts
 
 
 def phones(host):

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.access.company import Company
-from tests.access.test_device_commands import with_two_phones
+from tests.access.namesakes import with_two_phones
 from tests.mesh.worlds import refusal
 
 pytestmark = pytest.mark.slow

@@ -9,9 +9,20 @@ import pytest
 
 from actors.dns.container_names import ContainerZone
 from actors.dns.device_names import NamesForDevices
-from actors.dns.query_routing import Container, Device, ExitUser, OtherMember, Reply, Requester, ThisHost, route_query
+from actors.dns.forwarding import internet_server
+from actors.dns.query_routing import (
+    Container,
+    Device,
+    DisabledDevice,
+    ExitUser,
+    OtherMember,
+    Reply,
+    Requester,
+    ThisHost,
+    route_query,
+)
 from smeg import messages as m
-from smeg.dns.exit_queries import HiddenMeshes
+from smeg.dns.exit_queries import HiddenMeshes, all_meshes_hidden
 from smeg.dns.zone import Zone
 from smeg.dns.zone_meshes import APEX
 from smeg.model.settings.dns_records import DnsRecord
@@ -121,3 +132,21 @@ def test_the_public_queries_of_a_device_with_exit_take_the_way_of_its_traffic(ho
 )
 def test_only_a_query_without_recursion_goes_to_the_server_that_an_exits_user_has_named(flags, named, expected) -> None:
     assert answerer(ExitUser(HiddenMeshes(), "exit", lambda: named), "example.com", flags=flags) == expected
+
+
+def test_a_disabled_device_is_denied_all_that_belongs_to_a_mesh() -> None:
+    zone = zone_with(*GIVEN, accepted=ACCEPTED)
+    device = DisabledDevice(all_meshes_hidden(zone))
+    of_mesh = ["web.home.smeg", "nobody.home.smeg", "nas.office.lan", "wiki.office.lan", "a.example.org", "tv.local"]
+    of_mesh += [network[7].reverse_pointer for network in zone.started[HOME.id].networks]
+    assert {answerer(device, name, kind) for name in of_mesh for kind in ("A", "PTR", "MX")} == {"NXDOMAIN"}
+    assert {answerer(device, name) for name in ("example.com", "1.2.0.192.in-addr.arpa")} == {"ToInternetDns"}
+
+
+@pytest.mark.parametrize("host", ["127.0.0.53", "192.168.1.1", "100.100.100.100", "fd00::53", "::1"])
+def test_a_private_server_is_not_asked(host: str) -> None:
+    assert internet_server((host, 53)) == internet_server(None) == ("9.9.9.9", 53)
+
+
+def test_a_public_server_is_asked() -> None:
+    assert internet_server(("203.0.113.53", 5353)) == ("203.0.113.53", 5353)
