@@ -34,10 +34,10 @@ from smeg.documents.restrictions import NO_RESTRICTION, Restriction
 from smeg.errors import LocalError, Problem
 from smeg.model.devices.device_list import NEVER
 from smeg.model.settings.owners import owner_tag
+from smeg.model.settings.reaches import destinations_in, subnets_in
 from smeg.model.settings.tags import GUEST, parse_tags
 from smeg.problems.clock_check import check_clock, utc_text
 from smeg.util.notation import first_few
-from smeg.util.prefixes import parse_networks
 
 _UNRESTRICTED = Problem(
     "no-rules",
@@ -118,7 +118,7 @@ def check_newcomer(context: MeshContext, request: CheckNewcomerRequest) -> Chang
     context.authority.require_admin()
     owned = _access_of_owner(context, request)
     tags = _tags(context, request, _are_all_guests(owned))
-    response = CheckedNewcomer(subnets=[], uses_exit=False, warnings=[])
+    response = CheckedNewcomer(is_guest=False, destinations=[], subnets=[], uses_exit=False, warnings=[])
     owner = request.get("owner")
     if not owner:
         return Change(response=response)
@@ -136,7 +136,9 @@ def check_newcomer(context: MeshContext, request: CheckNewcomerRequest) -> Chang
         items, warnings = check_reach(context, id_, request["reach"], request.get("meshes", {}))
         response["uses_exit"] = any(read_reach(each).destination == INTERNET for each in request["reach"])
         response["warnings"] = list(map(problem_row, (*warnings, *_unlimited_machines(context, id_))))
-    response["subnets"] = sorted(set(map(str, parse_networks(item.destination for item in items if not item.ids))))
+    response["is_guest"] = True
+    response["subnets"] = subnets_in(items)
+    response["destinations"] = destinations_in(items)
     return Change(response=response)
 
 

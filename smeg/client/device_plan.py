@@ -13,11 +13,19 @@ from smeg.commands.devices import MIN_DEVICE_MTU, DeviceOptions, FileTemplate, P
 from smeg.config.values import parse_public_endpoint
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.errors import LocalError
-from smeg.model.devices.files import MAX_NETWORKS, MESH_DNS, NO_DNS, RANGES, FileOptions, best_endpoint
-from smeg.util.prefixes import ALL_MESHES, Network, collapse_networks, disjoint_from, is_within, parse_networks
+from smeg.model.devices.files import EVERYTHING, MAX_NETWORKS, MESH_DNS, NO_DNS, RANGES, FileOptions, best_endpoint
+from smeg.model.routes.load_balancing import OVERLAY_BITS
+from smeg.util.prefixes import (
+    ALL_MESHES,
+    Network,
+    collapse_networks,
+    disjoint_from,
+    intersection,
+    is_within,
+    parse_networks,
+)
 from smeg.util.replacing import replace
 
-EVERYTHING = ("0.0.0.0/0", "::/0")
 MAX_SEARCH_DOMAINS = 3
 """Search domains that are copied from the peer. Each makes the QR code larger."""
 Resolve = Callable[[str], Collection[str]]
@@ -81,6 +89,8 @@ class FilePlan(Struct, frozen=True, dict=True):
     """The user's request, for warnings that suggest a similar command."""
     is_remote: bool = False
     """Whether the peer is another machine."""
+    reach: list[Network] | None = None
+    """For a guest: the networks in her reach. Any other route would only hide addresses of her own LAN."""
 
     def with_route(self, network: Network) -> FilePlan:
         """This plan with a network added to `--networks`, unless the file routes it already, or the user has chosen
@@ -149,7 +159,11 @@ class FilePlan(Struct, frozen=True, dict=True):
             defaults = [each for each in peer["networks"] if each not in peer["without_range"]]
         else:
             defaults = [*peer["shared_here"], *peer["networks"]]
-        return parse_networks(dict.fromkeys((*chosen, *defaults, *peer["private_ipv6"])))
+        offered = parse_networks((*defaults, *peer["private_ipv6"]))
+        if self.reach is not None:
+            overlay = ip_network(peer["address"]).supernet(new_prefix=OVERLAY_BITS)
+            offered = intersection(offered, [overlay, *self.reach])
+        return list(dict.fromkeys((*parse_networks(chosen), *offered)))
 
     @cached_property
     def _mesh_networks(self) -> list[Network]:

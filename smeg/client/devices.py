@@ -18,7 +18,7 @@ from smeg.client.device_file_names import SPARE_SUFFIX, file_name
 from smeg.client.device_peers import DevicePeer, choose_peer
 from smeg.client.device_plan import FilePlan, plan_files
 from smeg.client.device_warnings import endpoint_warnings, notes, other_warnings
-from smeg.client.guests import add_reach, check_newcomer, subnets_for_renewal
+from smeg.client.guests import add_reach, check_newcomer, guest_routes
 from smeg.client.inviting import may_be_admin
 from smeg.client.polling import poll_for
 from smeg.client.rules_wait import await_guests_left_out
@@ -39,6 +39,7 @@ from smeg.commands.devices import (
     DeviceOptions,
     DevicePeersRequest,
     FileTemplate,
+    GuestRoutes,
 )
 from smeg.commands.exits import EXITS
 from smeg.commands.invitations import GUEST_INHERITED, NewcomerOptions
@@ -53,7 +54,8 @@ from smeg.model.devices.proofs import create_proof, device_key
 from smeg.model.routes.load_balancing import part_of
 from smeg.util.dns_labels import label_or_text
 from smeg.util.domains import DEFAULT_ZONE, without_zone
-from smeg.util.prefixes import Network, parse_networks
+from smeg.util.prefixes import parse_networks
+from smeg.util.replacing import replace
 
 GUEST_TAG_SECONDS = 20.0
 """How long a guest's file waits for its peer to have the tag."""
@@ -136,8 +138,7 @@ def new_device(
         peer = choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
     with peer.parsing():
         plan = _plan(peer, options, renew)
-        subnets = subnets_for_renewal(ask, options, plan.device.get("wireguard")) if renew else checked["subnets"]
-        plan, unrouted = _with_routes(plan, parse_networks(subnets))
+        plan, unrouted = _with_reach(plan, guest_routes(ask, options, checked, plan.device.get("wireguard")))
         private_key, arguments = _request_with_key(options, plan, public_key)
 
     spare_remarks = _spare_peer_remarks(ask, plan)
@@ -174,10 +175,13 @@ def new_device(
         raise
 
 
-def _with_routes(plan: FilePlan, networks: Iterable[Network]) -> tuple[FilePlan, list[str]]:
-    """The plan that also routes these networks, and a warning for each one that it cannot route."""
+def _with_reach(plan: FilePlan, routes: GuestRoutes | None) -> tuple[FilePlan, list[str]]:
+    """The plan for a guest's reach, if there is one, and a warning for each of its subnets that it cannot route."""
+    if routes is None:
+        return plan, []
+    plan = replace(plan, reach=parse_networks(routes["networks"]))
     warnings = []
-    for network in networks:
+    for network in parse_networks(routes["subnets"]):
         try:
             plan = plan.with_route(network)
         except LocalError as error:

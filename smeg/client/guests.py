@@ -6,20 +6,19 @@ The reach comes last, so a command that fails leaves no wider reach. Nobody wait
 from __future__ import annotations
 
 from smeg.commands.declaration import Ask
-from smeg.commands.devices import LIST_DEVICES, DeviceOptions
+from smeg.commands.devices import GUEST_ROUTES, LIST_DEVICES, DeviceOptions, GuestRoutes
 from smeg.commands.invitations import CHECK_NEWCOMER, CheckedNewcomer, NewcomerOptions
 from smeg.commands.owners import GRANT_REACH
 from smeg.commands.rules import RULES
 from smeg.errors import LocalError
 from smeg.model.settings.owners import owner_tag, owners_of
 from smeg.model.settings.tags import GUEST
-from smeg.util.prefixes import parse_networks
 
 
 def check_newcomer(ask: Ask, request: NewcomerOptions) -> CheckedNewcomer:
     """The checks of `invite` and `device add`. This changes nothing. Raises `LocalError`."""
     if not request.get("owner") and "reach" not in request:
-        return CheckedNewcomer(subnets=[], uses_exit=False, warnings=[])
+        return CheckedNewcomer(is_guest=False, destinations=[], subnets=[], uses_exit=False, warnings=[])
     checked = ask(CHECK_NEWCOMER({**request, "meshes": {}}))
     if "reach" in request:
         _check_keeps_tunnels(ask, request["mesh"])
@@ -35,20 +34,22 @@ def _check_keeps_tunnels(ask: Ask, mesh: str) -> None:
         raise LocalError("rules-not-enforced", message, "see `smeg-cli rules status`")
 
 
-def subnets_for_renewal(ask: Ask, options: DeviceOptions, public_key: str | None) -> list[str]:
-    """The subnets in the reach of the device with this key, once `options` apply. Empty unless it is a guest then."""
-    from smeg.acl.reach import read_reach  # Lazily: it loads the parser of rules.
-
+def guest_routes(ask: Ask, options: DeviceOptions, checked: CheckedNewcomer, old_key: str | None) -> GuestRoutes | None:
+    """The routes for a device's reach once `options` apply. None unless it is a guest then. A renewal has `old_key`."""
     mesh = options["mesh"]
-    rows = ask(LIST_DEVICES({"mesh": mesh}))["devices"]
-    tags = {tag for row in rows if row["wireguard"] == public_key for tag in row["tags"]}
-    if GUEST not in (*tags, *options.get("tags", ())):
-        return []
+    if checked["is_guest"]:
+        routes = ask(GUEST_ROUTES({"mesh": mesh, "owners": [], "destinations": checked["destinations"]}))
+        return {**routes, "subnets": checked["subnets"]}
+
+    tags = set(options.get("tags", ()))
+    if old_key:
+        rows = ask(LIST_DEVICES({"mesh": mesh}))["devices"]
+        tags.update(tag for row in rows if row["wireguard"] == old_key for tag in row["tags"])
+    if GUEST not in tags:
+        return None
     new_owner = options.get("owner")
     owner_ids = [owner_tag(new_owner)] if new_owner else [owner.id for owner in owners_of(tags)]
-    reaches = ask(RULES({"mesh": mesh}))["reaches"]
-    destinations = (read_reach(text).destination for id_ in owner_ids for text in reaches.get(id_, ()))
-    return sorted(set(map(str, parse_networks(destinations))))
+    return ask(GUEST_ROUTES({"mesh": mesh, "owners": owner_ids, "destinations": []}))
 
 
 def add_reach(ask: Ask, request: NewcomerOptions) -> None:

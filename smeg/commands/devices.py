@@ -294,6 +294,26 @@ DEVICE_TEMPLATE = Command(
 )  # fmt: skip
 
 
+class GuestRoutesRequest(InMesh):
+    owners: list[str]
+    """The ids of the owners whose present reach counts."""
+    destinations: list[str]
+    """The destinations of a reach that is not signed yet, and their ids."""
+
+
+class GuestRoutes(TypedDict):
+    networks: list[str]
+    """The networks in the reach, with its sites, mapped subnets and bridged meshes."""
+    subnets: list[str]
+    """The subnets that the reach of `owners` names by their addresses."""
+
+
+GUEST_ROUTES = Command(
+    "guest-routes", GuestRoutesRequest, GuestRoutes, "The networks that the file of a guest's device may route.",
+    actor="control", access="viewers", requires=("members",),
+)  # fmt: skip
+
+
 class DeviceList(TypedDict):
     mesh: MeshName
     devices: list[DeviceRow]

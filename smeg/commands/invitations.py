@@ -45,8 +45,12 @@ class CheckNewcomerRequest(NewcomerOptions):
 
 
 class CheckedNewcomer(TypedDict):
+    is_guest: bool
+    """Whether the request has an owner, and makes a guest."""
+    destinations: list[str]
+    """For a guest: the destinations in the reach that she will have, and their ids."""
     subnets: list[str]
-    """For a guest: the subnets in the reach that she will have."""
+    """For a guest: the subnets in that reach."""
     uses_exit: bool
     """Whether the request's `reach` has the internet."""
     warnings: list[ProblemRow]

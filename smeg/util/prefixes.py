@@ -105,3 +105,14 @@ def collapse_networks(networks: Collection[Network]) -> list[Network]:
     ipv4 = collapse_addresses(network for network in networks if isinstance(network, IPv4Network))
     ipv6 = collapse_addresses(network for network in networks if isinstance(network, IPv6Network))
     return [*ipv4, *ipv6]
+
+
+def intersection(networks: Iterable[Network], others: Collection[Network]) -> list[Network]:
+    """The parts of `networks` that are within `others`."""
+    parts = []
+    for network in networks:
+        if is_within(network, others):
+            parts.append(network)
+        else:
+            parts += (each for each in others if is_within(each, [network]))
+    return parts

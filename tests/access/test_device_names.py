@@ -28,6 +28,7 @@ def test_a_name_in_use_is_refused_until_the_hint_is_followed():
     assert peer.disk.load().meshes[0].devices == ()
 
     hint = peer.refuses("device", "add", "phone", *ENDPOINT)["hint"]
+    assert "bans that device for good" in hint
     admin.does(*hint.split("`")[1].split()[1:])
     peer.add_device("phone")
 

@@ -1,11 +1,12 @@
 """`--reach` adds to a guest's reach and leaves the ACL alone. A command that fails adds nothing."""
 
 import json
-from ipaddress import IPv6Network
+from ipaddress import IPv4Network, IPv6Network
 from types import SimpleNamespace
 
 import pytest
 
+from actors.control.reports.members.device_files import DeviceFiles
 from actors.mesh.devices.remote_protocol import decode_reply
 from smeg.acl.services import read_service
 from smeg.api import devices, invitations
@@ -209,3 +210,11 @@ def test_the_file_of_each_of_her_devices_follows_her_reach(admin):
     assert any("cannot route 192.168.7.0/24" in each for each in add_phone(admin, "--owner", "priya")["warnings"])
     error = refusal(admin, "device", "add", "tablet", "--owner", "priya", "--reach", "internet")
     assert error["code"] == "device-needs-exit", "the reach implies --exit, and this peer offers none"
+
+
+def test_her_file_routes_no_subnet_outside_her_reach(admin, monkeypatch):
+    monkeypatch.setattr(DeviceFiles, "_unmapped_subnets", [IPv4Network("172.16.0.0/16")])
+    assert "172.16." not in add_phone(admin, *INVITE[1:])["configuration"]
+    for item, routed in (("172.16.0.9:80", "172.16.0.9/32"), ("all", "172.16.0.0/16")):
+        admin.does("grant", "--owner", "priya", "--reach", item)
+        assert routed in admin.does("device", "renew", "phone", "--public-key", admin.new_key())["configuration"]

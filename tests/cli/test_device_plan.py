@@ -62,6 +62,20 @@ def test_the_networks_of_a_file(given, routed):
     assert list(map(str, plan(**given).allowed_ips)) == routed
 
 
+@pytest.mark.parametrize(
+    ("reach", "networks", "routed"),
+    [
+        ([], [], []),
+        ([], [HOME], [HOME]),
+        (["172.16.0.9/32", BRIDGED], [], ["172.16.0.9/32", BRIDGED]),
+        (["0.0.0.0/0", "::/0"], [], [RANGE, LARGE, HOME, BRIDGED]),
+    ],
+)
+def test_a_guests_file_routes_only_her_reach_and_the_chosen_networks(reach, networks, routed):
+    limited = replace(plan(networks=networks), reach=list(map(ip_network, reach)))
+    assert list(map(str, limited.allowed_ips)) == [OWN, MESH, *routed]
+
+
 def test_a_guests_subnet_is_routed_if_the_file_lacks_it():
     office = ip_network(OFFICE)
     assert plan().with_route(office).options == plan(networks=[OFFICE]).options

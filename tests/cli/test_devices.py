@@ -137,6 +137,7 @@ def test_the_two_files_are_private_and_differ_only_in_their_peer(pair: Pair, tmp
     first, spare = (fields(path.read_text()) for path in paths)
     assert {name for name in first if first[name] != spare[name]} == {"DNS", "PublicKey", "Endpoint"}
     assert spare["PublicKey"] == two.members("home")["two"]["wireguard"]
+    assert "two also blocks all but public DNS" in typed(one, "device", "disable", "laptop").stderr
 
 
 @pytest.mark.slow

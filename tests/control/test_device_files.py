@@ -112,7 +112,13 @@ def test_a_subnet_that_contains_the_meshs_network_belongs_in_a_file() -> None:
 
 @pytest.mark.parametrize(
     ("destination", "missing"),
-    [("tag:web", ""), (LAB, LAB), ("10.0.3.0/24", "10.0.3.0/24"), ("site:office", f"{WIDE}, {LAB}")],
+    [
+        ("tag:web", ""),
+        (LAB, LAB),
+        ("10.0.3.0/24", "10.0.3.0/24"),
+        ("site:office", f"{WIDE}, {LAB}"),
+        ("all", f"{WIDE}, {LAB}"),
+    ],
 )
 def test_a_guest_needs_a_new_file_only_for_her_reach(destination: str, missing: str) -> None:
     world = mesh_with(RoutePolicy(behind=frozenset({IPv6Network(LAB)}), shares=(Share(IPv4Network(WIDE), "office"),)))

@@ -118,6 +118,12 @@ def _device_template(query: Query, arguments: InMesh) -> devices.FileTemplate:
     return DeviceFiles(query.cache.find(arguments["mesh"]), query.cache.node, query.cache.zone).template()
 
 
+@handles(devices.GUEST_ROUTES)
+def _guest_routes(query: Query, arguments: devices.GuestRoutesRequest) -> devices.GuestRoutes:
+    files = DeviceFiles(query.cache.find(arguments["mesh"]), query.cache.node, query.cache.zone)
+    return files.guest_routes(arguments["owners"], arguments["destinations"])
+
+
 @handles(exits.EXITS)
 def _exits(query: Query, arguments: NoArguments) -> exits.ExitList:
     return exit_list(query.cache.meshes.values(), query.cache.node, query.cache.policy)

@@ -28,7 +28,8 @@ def check_name_is_free(context: MeshContext, name: str, peer: NodeKey) -> None:
     for device in inventory.devices.values():
         if device.name == name and device.peer != peer and device.state is not State.REMOVED:
             holder = device.peer_names[0]
-            hint = f"choose another name, or run `smeg-cli device remove {mesh} {name}.{holder}` on an admin"
+            remove = f"smeg-cli device remove {mesh} {name}.{holder}"
+            hint = f"choose another name, or run `{remove}` on an admin, which bans that device for good"
             if device.state is State.PRESENT:
                 hint += "; `smeg-cli device renew` gives that device a new file"
             raise LocalError("name-taken", f"in {mesh}, {holder} already has a device called {name}", hint)

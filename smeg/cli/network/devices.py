@@ -406,7 +406,7 @@ def disable(settings: CliSettings, mesh: str, name: str) -> None:
     show_done(settings, result, f"{name} is disabled" if result["changed"] else f"{name} was disabled already")
     show_warning(settings, result.get("warning"))
     if result["spare"] and settings.machine_format is None:
-        report("note", f"the spare peer {result['spare']} also closes its tunnel once it receives this change")
+        report("note", f"the spare peer {result['spare']} also blocks all but public DNS once it receives this change")
 
 
 @devices_group.command()

@@ -16,6 +16,7 @@ from msgspec import Meta, Struct
 from smeg.commands.members import ChosenOptions
 from smeg.documents.endpoints import Endpoint, is_private
 
+EVERYTHING = ("0.0.0.0/0", "::/0")
 MAX_NETWORKS = 32
 """AllowedIPs entries besides the mesh's IPv4 network. With more, the file might not fit into a QR code."""
 MAX_DNS_SERVERS = 3

@@ -17,6 +17,7 @@ from msgspec import Struct
 from smeg.model.settings import owners
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.tag_merging import MergedTags, merge
+from smeg.util.prefixes import parse_networks
 
 PREFIX = "reach:"
 MAX_ITEMS = 64
@@ -119,6 +120,16 @@ def items_in(entries: Collection[str]) -> frozenset[ReachItem]:
                 if f"{destination} {port} {_BOUND}" in entries:
                     found.add(_item(destination, port, *ids))
     return frozenset(found)
+
+
+def destinations_in(items: Iterable[ReachItem]) -> list[str]:
+    """The destinations, and the ids to which they are bound."""
+    return sorted({each for item in items for each in (item.destination, *item.ids)})
+
+
+def subnets_in(items: Iterable[ReachItem]) -> list[str]:
+    """The destinations that are addresses."""
+    return sorted(set(map(str, parse_networks(item.destination for item in items if not item.ids))))
 
 
 def as_texts(items: Iterable[ReachItem]) -> list[str]:

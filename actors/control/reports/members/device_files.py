@@ -16,23 +16,24 @@ from ipaddress import IPv4Network, IPv6Network
 from actors.control.reports.paths.plan_reports import applied_state
 from actors.control.reports.routes.shares import ipv6_shares
 from actors.control.reports.shared.mesh_view import MeshView
-from smeg.commands.devices import FileTemplate
+from smeg.commands.devices import FileTemplate, GuestRoutes
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.model.addressing.ipv4 import ALL_IPV4
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
-from smeg.model.devices.files import MESH_DNS, RANGES, SECOND_DNS_REASON, FileInputs, FileOptions
+from smeg.model.devices.files import EVERYTHING, MESH_DNS, RANGES, SECOND_DNS_REASON, FileInputs, FileOptions
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.routes.load_balancing import OVERLAY_BITS, is_part_of_default
 from smeg.model.settings.owners import owners_of
-from smeg.model.settings.reaches import ReachItem
+from smeg.model.settings.reaches import ReachItem, destinations_in, subnets_in
 from smeg.model.settings.tags import GUEST, tags_of_device
 from smeg.util.prefixes import (
     ALL_MESHES,
     Network,
     collapse_networks,
     disjoint_from,
+    intersection,
     is_within,
     not_within,
     parse_networks,
@@ -78,6 +79,12 @@ class DeviceFiles:
             "private_ipv6": _sorted_strings(collapse_networks([self._overlay, *private_ipv6])),
             "port": applied.listen_port,
         }
+
+    def guest_routes(self, owner_ids: Iterable[str], destinations: Iterable[str]) -> GuestRoutes:
+        """The routes for the reach of these owners, and for further destinations."""
+        reach = [item for id_ in owner_ids for item in self._view.facts.settings.reaches.get(id_, ())]
+        networks = self._networks_in({*destinations, *destinations_in(reach)})
+        return {"networks": _sorted_strings(networks), "subnets": subnets_in(reach)}
 
     def stale_reasons(self, peer: NodeKey, device: Device, *, has_ipv4: bool) -> list[str]:
         """The reasons why a device needs a new file. `peer` is the peer that added the device."""
@@ -145,7 +152,7 @@ class DeviceFiles:
             wanted += (*self._unmapped_subnets, *self._ipv4_shared_by(peer), *self._shared_subnets_in(reach or ()))
         routable = disjoint_from(wanted, parse_networks(endpoint_hosts))
         if reach is not None:
-            routable = _reachable_parts(routable, self._networks_in(reach))
+            routable = intersection(routable, self._networks_in(destinations_in(reach)))
         return collapse_networks(not_within(routable, self._allowed_ips(file)))
 
     def _allowed_ips(self, file: FileInputs) -> list[Network]:
@@ -163,14 +170,16 @@ class DeviceFiles:
         """The IPv4 networks that a reach names by their real addresses, as far as members share them."""
         facts = self._view.facts
         shared = collapse_networks([share.network for of_member in facts.shares.values() for share in of_member])
-        named = parse_networks(item.destination for item in reach if not item.ids)
+        named = parse_networks(subnets_in(reach))
         return not_within([each for each in named if is_within(each, shared)], [facts.network])
 
-    def _networks_in(self, reach: Collection[ReachItem]) -> list[Network]:
-        """The subnets and bridged meshes that a reach names, and the networks at its sites."""
+    def _networks_in(self, destinations: Collection[str]) -> list[Network]:
+        """The networks that a guest's file may route: the subnets and bridged meshes among these destinations of her
+        reach, and the networks at its sites."""
+        if "all" in destinations:
+            return parse_networks(EVERYTHING)
         facts = self._view.facts
-        destinations = {item.destination for item in reach}
-        named = parse_networks((*destinations, *(id_ for item in reach for id_ in item.ids)))
+        named = parse_networks(destinations)
         found = [*named]
         for router, shares in facts.shares.items():
             for share in shares:
@@ -221,17 +230,6 @@ class DeviceFiles:
         view = self._view
         by_member = {key: ipv6_shares(view, key) for key in view.facts.annexes if key in view.table}
         return {key: subnets for key, subnets in by_member.items() if subnets}
-
-
-def _reachable_parts(networks: Iterable[Network], reach: Collection[Network]) -> list[Network]:
-    """The intersection of two sets of networks."""
-    parts = []
-    for network in networks:
-        if is_within(network, reach):
-            parts.append(network)
-        else:
-            parts += (each for each in reach if is_within(each, [network]))
-    return parts
 
 
 def _sorted_strings(networks: Iterable[Network]) -> list[str]:
