@@ -36,7 +36,7 @@ def test_a_device_that_an_admin_of_today_evicts_loses_its_tunnel_at_a_peer_of_th
     old.start(*release)
     form_mesh(nodes, "home")
     phone = Phone(world)
-    phone.scan(old, "home")
+    phone.up(file_of_the_release(old, release, "phone"))
     wait_for("the phone reaches the admin", lambda: phone.pings(admin.address("home")), 30)
     (device,) = admin.call("list-devices", mesh="home")["devices"]
     assert device["wireguard"] in old.wireguard_peers()
