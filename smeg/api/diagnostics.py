@@ -18,7 +18,7 @@ from smeg.api.request_types import SECONDS, MeshInPath
 from smeg.api.responses import json_response
 from smeg.api.schemas import response_model
 from smeg.client.configuring import CheckedConfiguration, check_config_text, default_config
-from smeg.client.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
+from smeg.client.converging import CONVERGE_INTERVAL_SECONDS, STABLE_RESPONSES, ConvergenceCheck
 from smeg.client.doctor.run import Checkup, run_checks
 from smeg.client.pings import Pinged, ping_destination
 from smeg.commands.declaration import Http
@@ -53,12 +53,15 @@ async def convergence(
     wait: Annotated[_WaitSeconds, Query(description="How long to wait until all agree: 5 or 5s.")] = 0.0,
 ) -> Response:
     """Whether the other members have everything that this node knows of a mesh, including its last change."""
-    deadline = anyio.current_time() + wait
+    deadline = anyio.current_time() + max(wait, STABLE_RESPONSES * CONVERGE_INTERVAL_SECONDS)
     check = ConvergenceCheck()
     while True:
         response = await anyio.to_thread.run_sync(daemon.ask, CONVERGE({"mesh": mesh}))
-        if check.record_response(response) or anyio.current_time() >= deadline:
+        if check.record_response(response) or not wait:
             return json_response(response)
+        if anyio.current_time() >= deadline:
+            # The last response alone may agree, and yet miss a very recent change.
+            return json_response({**response, "converged": False})
         await anyio.sleep(CONVERGE_INTERVAL_SECONDS)
 
 

@@ -36,8 +36,8 @@ def test_the_join_names_the_package_and_the_tunnels_follow_the_rules_and_the_gue
     all_at_once([admin.start, bare.start])
     admin.call("new-mesh", name=MESH)
     apply_rules(admin)
-    joined = bare.cli("join-mesh", "-", input=admin.call("invite", mesh=MESH)["token"])
-    assert "install nftables" in joined.stderr
+    joined = bare.cli("join-mesh", "-", input=admin.call("invite", mesh=MESH)["token"], check=False)
+    assert (joined.returncode, "install nftables" in joined.stderr) == (3, True), joined
     assert is_closed(bare)
 
     admin.call("rules-remove", mesh=MESH)

@@ -200,11 +200,12 @@ def _await_and_show(
 
 def _show_applied(mesh: str, result: AppliedRules, is_loaded: bool) -> None:
     version = result["version"]
+    label = "done" if is_loaded else "note"
     if result.get("already"):
-        report("done", f"the mesh has these rules already: version {version}")
+        report(label, f"the mesh has these rules already: version {version}")
         return
     state = "is in force now" if is_loaded else "is signed, and is being sent to the other members"
-    report("done", f"version {version} of the rules {state}")
+    report(label, f"version {version} of the rules {state}")
     for name in result["lost_by"]:
         report("warning", f"these rules also replace those of {name}, which a concurrent change had overwritten")
     if overwritten := result.get("overwritten"):
@@ -283,7 +284,14 @@ def undo(settings: CliSettings, mesh: str, yes: bool = False) -> int:
             return _apply_previous(settings, mesh, yes)
         message = f"{error.problem.message}, so undoing them needs a confirmation"
         raise LocalError("no-trial", message, "to apply the previous rules, add --yes") from None
-    return _await_and_show(settings, mesh, result, lambda *_: report("done", "rolled back to the previous rules"))
+    return _await_and_show(settings, mesh, result, partial(_show_undone, "rolled back to the previous rules"))
+
+
+def _show_undone(outcome: str, result: AppliedRules, is_loaded: bool) -> None:
+    if is_loaded:
+        report("done", outcome)
+    else:
+        report("note", f"the rollback is signed as version {result['version']}, and is being sent to the other members")
 
 
 def _apply_previous(settings: CliSettings, mesh: str, yes: bool) -> int:
@@ -293,7 +301,7 @@ def _apply_previous(settings: CliSettings, mesh: str, yes: bool) -> int:
         if not yes:
             output.confirm("The mesh had no rules before. Allow all traffic again?", abort=True)
         result = settings.ask(RULES_REMOVE({"mesh": mesh}))
-        return _await_and_show(settings, mesh, result, lambda *_: report("done", NO_RULES))
+        return _await_and_show(settings, mesh, result, partial(_show_undone, NO_RULES))
 
     status = _try_apply(settings, "previous rules", request, yes, always_ask=True)
     if status is None:
@@ -364,8 +372,13 @@ def status(settings: CliSettings, mesh: str) -> int:
     """
     result = settings.ask(RULES({"mesh": mesh}))
     settings.show(result, _show_status)
+    return 0 if _is_enforced(result) else UNHEALTHY
+
+
+def _is_enforced(result: RulesInForce) -> bool:
+    """A member that lags only because it is offline does not count."""
     is_failing = any(row["state"] in ("not yet", "cannot") for row in _lagging(result))
-    return UNHEALTHY if is_failing or _without_tunnels(result) else 0
+    return not is_failing and not _without_tunnels(result)
 
 
 def _lagging(result: RulesInForce) -> list[EnforcingMember]:
@@ -394,7 +407,10 @@ def _show_status(result: RulesInForce) -> None:
     rows = result["members"]
     enforcing = sum(row["state"] == "enforced" for row in rows)
     summary = f"{enforcing} of {len(rows)} members enforce version {result['version']}, signed by {result['by']}"
-    print_labelled("done", summary, "green")
+    if _is_enforced(result):
+        print_labelled("done", summary, "green")
+    else:
+        print_labelled("problem", summary, "red")
     if result["trial_until"]:
         choices = "run `smeg-cli rules confirm` to keep them, or `smeg-cli rules undo` to roll back"
         print_labelled("next", f"these rules are on trial; {choices}", "cyan")

@@ -36,7 +36,10 @@ def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
     else:
         names = names_of(convergence["lacking"]) or "no member answers"
         hint = f"see `smeg-cli members {mesh}`, or wait longer with --timeout"
-        raise LocalError("not-converged", f"some members are still out of date after {timeout:g} s: {names}", hint)
+        message = f"some members are still out of date after {timeout:g} s: {names}"
+        if convergence["converged"]:
+            message = f"the members agree, but their state was not seen to be stable within {timeout:g} s"
+        raise LocalError("not-converged", message, hint)
     settings.show(convergence, _show_convergence)
     return 0 if convergence["converged"] else UNHEALTHY
 

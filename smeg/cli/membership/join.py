@@ -23,7 +23,7 @@ from smeg.cli.membership.meshes import show_new_membership
 from smeg.cli.membership.token_cache import caching_token_on_failure, join_request_for, remove_cached_token
 from smeg.cli.output import local_time
 from smeg.cli.parameters import FileOrText
-from smeg.cli.program import report, with_settings
+from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.codes.short_codes import Code, is_code, parse_code
 from smeg.client.granting import hint_with_admins, name_for_command
@@ -54,11 +54,13 @@ _CONTROL_U = b"\x15"  # Discards the input so far.
 @click.command("join-mesh")
 @click.argument("file", type=FileOrText(), required=False)
 @with_settings
-def join_mesh(settings: CliSettings, file: str | None) -> None:
+def join_mesh(settings: CliSettings, file: str | None) -> int:
     """Join a mesh with a short code, or the token in FILE.
 
     If FILE is -, the token is read from standard input. Without FILE, the command asks you to paste the token, and does
     not show it. A short code from `smeg-cli invite --code` takes the place of FILE.
+
+    The exit status is 3 if this machine has joined, but cannot load the mesh's access rules.
     """
     invitation = read_invitation(file)
     request = join_request_for(settings.ask, invitation)
@@ -76,6 +78,7 @@ def join_mesh(settings: CliSettings, file: str | None) -> None:
         report_other_expiry(membership["mesh"]["name"], membership["other_expiry"], settings.ask)
     if not membership.get("already"):  # No peer checks the token of an existing member, so it may really have expired.
         report_clock_skew(request["token"])
+    return 0 if problem is None else UNHEALTHY
 
 
 def read_invitation(source: str | None) -> str | Code:

@@ -7,7 +7,7 @@ import time
 from smeg.cli.network.dns_wait import await_record
 from smeg.cli.program import UNHEALTHY, report
 from smeg.cli.settings import CliSettings
-from smeg.client.polling import poll_for
+from smeg.client.polling import poll_until
 from smeg.commands.names import ADD_SERVICE_ADDRESS, AddServiceAddressRequest, ChangedServiceAddress
 from smeg.commands.shares import SHARES, ProviderRow
 from smeg.errors import SmegError
@@ -35,8 +35,10 @@ def add_service_address(settings: CliSettings, request: AddServiceAddressRequest
 def _await_checks(settings: CliSettings, result: ChangedServiceAddress) -> list[ProviderRow]:
     label = result["name"].partition(".")[0]
     settled_at = time.monotonic() + (_SETTLING_SECONDS if result["changed"] else 0.0)
+    # Even a short --timeout must not let an outdated result count.
+    deadline = max(time.monotonic() + settings.timeout_or(_CHECK_TIMEOUT), settled_at)
     providers: list[ProviderRow] = []
-    for _ in poll_for(settings.timeout_or(_CHECK_TIMEOUT), interval=0.25):
+    for _ in poll_until(deadline, interval=0.25):
         for row in settings.ask(SHARES({}))["service_addresses"]:
             if row["name"] == label and row["address"] == result["address"]:
                 providers = row["providers"]
@@ -61,6 +63,9 @@ def _show_service(result: ChangedServiceAddress, mesh: str, providers: list[Prov
             report("warning", f"{each['name']} does not serve it: {each['reason']}")
     for warning in warnings:
         report("warning", warning)
-    if providers and not _is_served(providers):
+    if not providers:
+        report("problem", f"it is not known yet whether a provider serves {result['name']}")
+        report("hint", "`smeg-cli shares` shows the checks")
+    elif not _is_served(providers):
         report("problem", f"no provider serves {result['name']} yet")
         report("hint", "a provider starts by itself once its check passes; `smeg-cli shares` shows the checks")

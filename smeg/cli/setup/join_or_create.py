@@ -18,6 +18,7 @@ from smeg.cli.membership.join import report_clock_skew
 from smeg.cli.membership.mesh_name_conflict import handle_mesh_name_conflict
 from smeg.cli.parameters import eviction_message
 from smeg.cli.settings import CliSettings
+from smeg.cli.setup.mesh_wait import START_TIMEOUT_SECONDS, await_active_meshes
 from smeg.client.codes.short_codes import Code
 from smeg.client.inviting import may_belong_to_code
 from smeg.client.new_mesh import create_mesh
@@ -35,8 +36,6 @@ from smeg.problems.members import AUTO_JOIN_DISABLED, NOT_JOINED
 from smeg.util.replacing import replace
 
 DEFAULT_MESH = "home"
-_START_TIMEOUT_SECONDS = 30.0
-"""How long to wait for a mesh that the daemon is still starting."""
 _CONTACT_TIMEOUT_SECONDS = 10.0
 """How long a daemon that has just started may take to hear from a member."""
 _RETRY_INTERVAL_SECONDS = 1.0
@@ -62,8 +61,7 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
     attempt = partial(_request_or_joined_mesh, settings, invitation)
     request = _retry(attempt, ("code-unanswered",), deadline or time.monotonic())  # Without a deadline, try once.
     if isinstance(request, _AlreadyJoined):
-        meshes = _active_meshes(settings, request.mesh["name"]) or [request.mesh]
-        return existing_mesh(meshes[0], has_joined=False)
+        return existing_mesh(request.mesh, has_joined=False)
 
     def send_join() -> JoinedMesh:
         timeout: float | None = None
@@ -77,7 +75,7 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
     with token_cache.caching_token_on_failure(invitation, request):
         left = _leave_empty_meshes_of_same_name(settings, request["token"])
         handle_mesh_name_conflict(settings, request["token"])
-        retry_until = deadline or time.monotonic() + _START_TIMEOUT_SECONDS
+        retry_until = deadline or time.monotonic() + START_TIMEOUT_SECONDS
         membership = _retry(send_join, transient_codes, retry_until)
 
     if membership.get("already"):
@@ -167,8 +165,9 @@ def _leave_empty_meshes_of_same_name(settings: CliSettings, token: str) -> list[
 def _mesh_of_inviter(settings: CliSettings, code: Code) -> MeshRow | None:
     """This node's mesh in which the issuer of `code` is a live member, if any. An offline issuer does not
     count: then the user really needs the new code, and must see why it failed."""
+    meshes = await_active_meshes(settings.ask, None)
     with suppress(SmegError):
-        for mesh in _active_meshes(settings, None):
+        for mesh in meshes:
             for _ in poll_for(_CONTACT_TIMEOUT_SECONDS):
                 rows = settings.ask(MEMBERS({"mesh": mesh["id"]}))["members"]
                 if has_inviter(code, (row for row in rows if row["state"] == "alive")):
@@ -196,7 +195,7 @@ def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float
     """This node's mesh called `name`, or any mesh if `name` is None. If there is none, joins with the configured token
     or, without one, creates a mesh."""
     has_joined = name is None and _await_configured_join(settings, deadline)
-    meshes = _active_meshes(settings, name)
+    meshes = await_active_meshes(settings.ask, name)
     if meshes:
         return existing_mesh(meshes[0], has_joined)
     if name is None:
@@ -227,13 +226,3 @@ def _check_no_damaged_mesh(settings: CliSettings) -> None:
     for problem in settings.ask(STATUS({}))["problems"]:
         if problem["code"] in (MESH_DAMAGED.code, MESH_FORMAT_TOO_NEW.code, STORE_FAILED.code):
             raise LocalError(problem["code"], problem["message"], problem["hint"])
-
-
-def _active_meshes(settings: CliSettings, name: str | None) -> list[MeshRow]:
-    """The meshes of this name, or all. Waits until the first of them is active, because the daemon may be starting."""
-    for _ in poll_for(_START_TIMEOUT_SECONDS):
-        meshes = settings.ask(LIST_MESHES({}))["meshes"]
-        rows = [row for row in meshes if name is None or row["name"] == name]
-        if not rows or rows[0]["state"] == "active":
-            break
-    return rows

@@ -7,7 +7,6 @@ the next machine, with the commands that open the firewall for it.
 
 from __future__ import annotations
 
-import math
 import os
 import time
 
@@ -28,6 +27,8 @@ from smeg.cli.setup.daemon_options import set_ipv4_address, start_daemon
 from smeg.cli.setup.ipv4_wait import ChosenAddress, await_address
 from smeg.cli.setup.join_or_create import DEFAULT_MESH, MeshSetup, check_not_evicted, find_or_create_mesh, join
 from smeg.cli.setup.local_ports import LocalPorts, await_local_ports, postpone_forwards, save_forwards, show_local_ports
+from smeg.cli.setup.mesh_wait import await_active_meshes
+from smeg.cli.setup.reply_wait import ping_members
 from smeg.cli.setup.userspace import userspace_values
 from smeg.cli.sudo import with_sudo
 from smeg.client.configuring import load_config
@@ -37,14 +38,11 @@ from smeg.client.granting import hint_with_admins
 from smeg.client.inviting import may_be_admin
 from smeg.client.ipv4 import own_ipv4
 from smeg.client.join_codes import new_join_code
-from smeg.client.pings import MAX_PINGED, ping_all
-from smeg.client.polling import poll_for
 from smeg.client.rules_wait import await_missing_nftables
 from smeg.commands.declaration import Ask
-from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.node import STATUS
-from smeg.commands.values import SHORT_ID_LENGTH, ProblemRow
+from smeg.commands.values import SHORT_ID_LENGTH, ProblemRow, problem_row
 from smeg.config.values import parse_public_endpoint
 from smeg.edges.control_socket.control_group import VIEWERS
 from smeg.edges.system.accounts import is_listed
@@ -56,17 +54,9 @@ from smeg.errors import LocalError
 from smeg.problems.kind import ProblemKind
 from smeg.problems.names import NAME_SHARED
 from smeg.problems.routes import SUBNET_IN_TWO_MESHES
-from smeg.util.backoff import Backoff
 from smeg.util.dns_labels import label_or_text
 from smeg.util.public_addresses import is_public
 
-_FIRST_REPLY_TIMEOUT = 30.0
-"""Seconds to wait for the first member to reply to a ping, unless --timeout is given."""
-_OTHERS_TIMEOUT = 5.0
-"""Seconds to wait for the other members after the first has replied."""
-_FIRST_PING_TIMEOUT = 1.0
-"""Seconds to wait for an echo reply. It doubles each round, because the link may be slow."""
-_MAX_PING_TIMEOUT = 4.0
 _HEADLINES = {"made": "This machine has created", "joined": "This machine has joined"}
 
 
@@ -191,14 +181,16 @@ def up(
 
     has_joined = membership.get("did") == "joined"
     try:
-        lacks_nftables = await_missing_nftables(settings.ask, mesh_id) is not None
-        skips_pings = no_ping or lacks_nftables
-        reached, silent = ({}, {}) if skips_pings else _ping_members(settings, mesh_id, has_joined, deadline)
+        rules_problem = await_missing_nftables(settings.ask, mesh_id)
+        skips_pings = no_ping or rules_problem is not None
+        reached, silent = ({}, {}) if skips_pings else ping_members(settings, mesh_id, has_joined, deadline)
     except LocalError as error:
         if error.problem.code == "unknown-mesh":
             check_not_evicted(settings)
         raise
-    is_isolated = lacks_nftables or (bool(silent) and not reached)
+    # A daemon that has just started pauses only once it hears of a second daemon with its keys.
+    await_active_meshes(settings.ask, mesh_id)
+    is_isolated = rules_problem is not None or (bool(silent) and not reached)
     if code_or_token is not None and not is_isolated:
         remove_cached_token(code_or_token)
 
@@ -211,6 +203,8 @@ def up(
 
     wants_invite = not (no_invite or was_down or url)
     result = _collect_result(settings, setup, reached, silent, wants_invite, is_isolated)
+    if rules_problem is not None and all(each["code"] != rules_problem.code for each in result["problems"]):
+        result["problems"].append(problem_row(rules_problem))  # `status` does not list a wait that has timed out.
     settings.show(result, lambda _: _show_result(result, wants_invite, settings.ask))
     is_unhealthy = is_isolated or "ipv4_refusal" in result or bool(result["port_problems"])
     return UNHEALTHY if is_unhealthy else 0
@@ -273,35 +267,6 @@ def _status_notes(settings: CliSettings, kind: ProblemKind) -> list[str]:
     return [f"{note['message']}: {note['hint']}" for note in notes if note["code"] == kind.code]
 
 
-def _ping_members(
-    settings: CliSettings, mesh: str, others_exist: bool, deadline: float | None
-) -> tuple[dict[str, str], dict[str, str]]:
-    """Ping some members. Returns those that reply and those that do not, as names by address. With `others_exist`,
-    an empty member list means that the daemon has not synced yet, so polling continues."""
-    reached: dict[str, str] = {}
-    timeouts = Backoff(first=_FIRST_PING_TIMEOUT, longest=_MAX_PING_TIMEOUT, reset_after=math.inf)
-    others_deadline = math.inf
-    seconds = _FIRST_REPLY_TIMEOUT if deadline is None else max(deadline - time.monotonic(), _OTHERS_TIMEOUT)
-
-    for _ in poll_for(seconds):
-        others = _other_members(settings, mesh)
-        if not others and not others_exist:
-            return {}, {}
-
-        to_ping = {address: address for address in others if address not in reached}
-        replied = ping_all(to_ping, timeouts.next_wait, ask=settings.ask)
-        reached |= {address: others[address] for address in replied}
-        timeouts.failed(time.monotonic())
-        if reached:
-            # The paths to the other members may take longer to set up.
-            others_deadline = min(others_deadline, time.monotonic() + _OTHERS_TIMEOUT)
-            if len(reached) >= len(others) or time.monotonic() >= others_deadline:
-                break
-
-    silent = {address: name for address, name in others.items() if address not in reached}
-    return reached, silent
-
-
 def _next_steps(settings: CliSettings, mesh: str, wants_invite: bool) -> tuple[str, str, list[str]]:
     """The join command, advice about it, and the commands that open the firewall. May create a join code."""
     note = ""
@@ -322,15 +287,6 @@ def _has_public_address() -> bool:
     """Whether machines on the internet may be able to connect to this one. Only the first address counts: home networks
     often have public IPv6 addresses behind a router that blocks connections."""
     return bool(load_config(None).public_endpoint) or any(map(is_public, local_addresses()[:1]))
-
-
-def _other_members(settings: CliSettings, mesh: str) -> dict[str, str]:
-    """The names of up to `MAX_PINGED` other members, by address. Offline members count only if none is alive."""
-    members = settings.ask(MEMBERS({"mesh": mesh}))["members"]
-    rows = [row for row in members if not row["self"]]
-    alive = [row for row in rows if row["state"] == "alive"]
-    candidates = alive or rows
-    return {row["address"]: row["name"] for row in candidates[:MAX_PINGED]}
 
 
 def _user_needing_sudo() -> str:
