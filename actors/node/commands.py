@@ -11,6 +11,7 @@ from actors.node.accepted_domains import accept_domain, decline_domain
 from actors.node.alert_support import AlertSupport
 from actors.node.configured_join import ConfiguredJoin
 from actors.node.device_support import DeviceSupport
+from actors.node.duplicate_identity import DuplicateIdentityHandler
 from actors.node.factory import ActorFactory
 from actors.node.mesh_entry import MeshProgress
 from actors.node.meshes import Meshes
@@ -50,6 +51,7 @@ class CommandContext(Struct, frozen=True):
     configured_join: ConfiguredJoin
     """Joins a mesh automatically, with the token in `tokenFile` or `SMEG_TOKEN`."""
     devices: DeviceSupport
+    duplicates: DuplicateIdentityHandler
     defer: Callable[[m.Request], None]  # Queues a request, to be dispatched again later.
 
     @property
@@ -108,6 +110,8 @@ def _create_mesh(context: CommandContext, arguments: NewMeshRequest) -> list[Mes
 
 @handles(JOIN_MESH)
 def _join_mesh(context: CommandContext, arguments: JoinMeshRequest) -> list[Message]:
+    if problem := context.duplicates.foreign_state():
+        raise LocalError(problem.code, problem.message, problem.hint)
     token = read_token(arguments["token"], arguments.get("given_at", ""))
     entry = context.meshes.get(token.mesh)
     if entry is not None and (entry.is_ending or entry.is_configured_join):

@@ -1,4 +1,4 @@
-"""Pauses this daemon while an older daemon with the same keys is running, as on a cloned machine.
+"""Pauses this daemon while another with the same keys takes precedence, as the original of a cloned machine does.
 
 `DuplicateDetector` finds that duplicate with challenges ("greetings"), which a few members reflect to every daemon with
 these keys. Paused meshes have no interface and publish nothing, and their state stays on disk. After a minute, a daemon
@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from actors.mesh.identity.duplicate_identity import DuplicateDetector, Pause
 from actors.node.configured_join import ConfiguredJoin
+from actors.node.factory import ActorFactory
+from actors.node.machine_adoption import MachineAdoption
 from actors.node.mesh_entry import MeshPhase
 from actors.node.meshes import Meshes
 from actors.node.supervision import Supervisor
@@ -17,8 +19,8 @@ from actors.runtime.address import ActorKind
 from actors.runtime.interface import Runtime
 from smeg import messages as m
 from smeg.errors import Problem, RemoteError
-from smeg.model.membership.startup import Keys
-from smeg.problems.members import DUPLICATE_IDENTITY
+from smeg.model.storage.machine import MachineChange
+from smeg.problems.members import DUPLICATE_IDENTITY, STATE_FROM_OTHER_MACHINE
 from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
@@ -30,13 +32,22 @@ MOVE_ASIDE_RETRY = 5.0
 
 class DuplicateIdentityHandler:
     def __init__(
-        self, runtime: Runtime, keys: Keys, supervisor: Supervisor, meshes: Meshes, configured_join: ConfiguredJoin
+        self,
+        runtime: Runtime,
+        factory: ActorFactory,
+        supervisor: Supervisor,
+        meshes: Meshes,
+        configured_join: ConfiguredJoin,
+        machine_change: MachineChange | None,
     ) -> None:
+        assert factory.keys is not None, "the Store has read the keys"
         self._runtime = runtime
+        self._factory = factory
         self._supervisor = supervisor
         self._meshes = meshes
         self._configured_join = configured_join
-        self._detector = DuplicateDetector(keys, runtime.random("twins"), runtime.now())
+        self._detector = DuplicateDetector(factory.keys, runtime.random("twins"), runtime.now())
+        self._adoption = MachineAdoption(machine_change, runtime.now())
         self._has_disconnected = False
         self._move_aside_at = 0.0
 
@@ -56,15 +67,17 @@ class DuplicateIdentityHandler:
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
+        self._detector.is_on_other_machine = self._adoption.original_host is not None
         out = self._detector.act(schedule)
         pause = self._detector.pause
+        out += self._adoption.act(schedule, pause is not None or self._detector.duplicate_has_just_paused)
         is_paused = self._meshes.pause_reason is not None
         if pause is None:
             if is_paused:
                 self._runtime.log("info", "the other daemon no longer answers, so this daemon resumes")
                 self._meshes.resume()
         elif not is_paused:
-            self._runtime.log("warning", "an earlier daemon has the keys of this node, so this daemon pauses")
+            self._runtime.log("warning", "another daemon has the keys of this node, so this daemon pauses")
             self._has_disconnected = False
             out += self._meshes.pause(self._problem(pause), schedule.now)
         elif all(entry.phase is MeshPhase.PAUSED for entry in self._meshes.values()):
@@ -89,12 +102,23 @@ class DuplicateIdentityHandler:
     def _may_become_new_member(self) -> bool:
         return self._configured_join.has_unexpired_token() and not self._has_admin_keys()
 
+    def foreign_state(self) -> Problem | None:
+        """Set while this daemon has the memberships of another machine. A join would then pass for a new member's."""
+        host = self._adoption.original_host
+        if host is None or not any(entry.is_member for entry in self._meshes.values()):
+            return None
+        message = f"this machine has the keys and meshes of {host}, which had another host name and machine id"
+        return STATE_FROM_OTHER_MACHINE.problem(message, host=host, folder=self._factory.config.state_dir)
+
     def problems(self) -> list[Problem]:
+        found = []
         if self._detector.pause is not None:
-            return [self._problem(self._detector.pause)]
-        if self._detector.duplicate_has_just_paused:
-            return [DUPLICATE_IDENTITY.problem("another daemon has started with the keys of this node, and has paused")]
-        return []
+            found.append(self._problem(self._detector.pause))
+        elif self._detector.duplicate_has_just_paused:
+            found.append(DUPLICATE_IDENTITY.problem("another daemon with the keys of this node has paused"))
+        if foreign_state := self.foreign_state():
+            found.append(foreign_state)
+        return found
 
     def _problem(self, pause: Pause) -> Problem:
         mesh = self._meshes.names().get(pause.mesh, pause.mesh)

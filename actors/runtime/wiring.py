@@ -156,6 +156,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.RULES,
         ActorKind.HOST,
         ActorKind.NOTIFY,
+        ActorKind.METRICS,
         *_ZONE_LISTENERS,
     ),
     m.MeshStopped: (
@@ -222,6 +223,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.RulesEnforced: (ActorKind.MESH,),
     m.Saved: (ActorKind.MESH,),
     m.SaveFailed: (ActorKind.MESH,),
+    m.SaveHoursAlone: (ActorKind.STORE,),
     m.SaveManifest: (ActorKind.STORE,),
     m.SaveMesh: (ActorKind.STORE,),
     m.SaveOwn: (ActorKind.STORE,),

@@ -75,6 +75,8 @@ class Disk(Protocol):
     def set_aside(self) -> Path:
         """Move the keys and meshes out of the way, so that the next daemon starts as a new node."""
 
+    def save_hours_alone(self, hours: int) -> None: ...
+
     def take_backup(self) -> Path: ...
 
     def mark_backed_up(self, meshes: Iterable[str]) -> None: ...
@@ -153,6 +155,8 @@ class StoreActor(Actor):
                 return [*self._delete_mesh(mesh_id, ended), *self._keys_without_backup()]
             case m.SetStateAside():
                 return self._set_aside(now)
+            case m.SaveHoursAlone(hours):
+                return self._save_hours_alone(hours)
             case m.TakeBackup(request_id):
                 return self._back_up(request_id, now)
             case m.NoteBackup(request_id, meshes):
@@ -265,6 +269,13 @@ class StoreActor(Actor):
             return [m.StateSetAside(str(self.disk.set_aside()))]
         except LocalError as error:
             return [m.DiskFailed(_NO_MESH, error.problem)]
+
+    def _save_hours_alone(self, hours: int) -> Iterable[Message]:
+        try:
+            self.disk.save_hours_alone(hours)
+        except LocalError as error:
+            return [m.DiskFailed(_NO_MESH, error.problem)]
+        return []
 
     def _back_up(self, request_id: int, now: float) -> Iterable[Message]:
         self._write_pending(now)

@@ -22,6 +22,7 @@ from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.problems import NO_TARGET_ANSWERS
 from smeg.model.storage.damage import StateDamage
+from smeg.model.storage.machine import MachineChange
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
@@ -69,10 +70,11 @@ class MemoryDisk:
         self._ended: tuple[EndedMesh, ...] = ()
         self.is_full = False
         self.damage = StateDamage()
+        self.machine_change: MachineChange | None = None
 
     def load(self) -> m.Loaded:
         meshes = tuple(self.load_mesh(mesh) for mesh in sorted(self._meshes))
-        return m.Loaded(self._identity, self._curve, meshes, ended=self._ended)
+        return m.Loaded(self._identity, self._curve, meshes, ended=self._ended, machine_change=self.machine_change)
 
     def load_mesh(self, mesh: str) -> StoredMesh:
         if mesh not in self._meshes:
@@ -124,6 +126,9 @@ class MemoryDisk:
         self._documents = {}
         self._manifests = {}
         return Path("copy-1")
+
+    def save_hours_alone(self, hours: int) -> None:
+        pass
 
     def take_backup(self) -> Path:
         raise LocalError("no-backup", "this disk is memory")

@@ -10,6 +10,8 @@ from smeg.commands.declaration import Ask
 from smeg.commands.meshes import JoinMeshRequest
 from smeg.commands.node import STATUS
 from smeg.edges.underlay.http_proxy import find_proxy
+from smeg.errors import LocalError
+from smeg.problems.members import STATE_FROM_OTHER_MACHINE
 
 MAX_TOKEN = 32 * 1024
 """The maximum length of a token. A token of this length still fits into a request to the daemon."""
@@ -17,10 +19,12 @@ MAX_TOKEN = 32 * 1024
 
 def join_arguments(ask: Ask, invitation: str | Code) -> JoinMeshRequest:
     """The arguments of `join-mesh`. A short code is exchanged for its token. Raises `SmegError`."""
+    # A code works only once, and `up` may leave a mesh to make room. So check first that the daemon would join.
+    for note in ask(STATUS({}))["notes"]:
+        if note["code"] == STATE_FROM_OTHER_MACHINE.code:
+            raise LocalError(note["code"], note["message"], note["hint"])
     if isinstance(invitation, str):
         return {"token": invitation}
-    # A code works only once, so check first that the daemon runs.
-    ask(STATUS({}))
     proxy = find_proxy(config_or_defaults())
     if isinstance(invitation, LongCode):
         return {"token": redeem_long_code(invitation, proxy)}

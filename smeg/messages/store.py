@@ -8,6 +8,7 @@ from smeg.documents.keys import Secret
 from smeg.errors import Problem
 from smeg.messages.control import Reply
 from smeg.model.storage.damage import StateDamage
+from smeg.model.storage.machine import MachineChange
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 
@@ -24,6 +25,7 @@ class Loaded(Struct, frozen=True):
     ended: tuple[EndedMesh, ...] = ()
     """The meshes whose membership has ended since this node last created or joined one."""
     damage: StateDamage = StateDamage()
+    machine_change: MachineChange | None = None
 
 
 class DamageChanged(Struct, frozen=True):
@@ -63,6 +65,12 @@ class ForgetMesh(Struct, frozen=True):
     mesh: str
     ended: EndedMesh | None = None
     """Why the mesh has ended, for `status`. None if this node has left it, or its join has failed."""
+
+
+class SaveHoursAlone(Struct, frozen=True):
+    """Save how long daemons have run without a duplicate since a `MachineChange`. A failure yields `DiskFailed`."""
+
+    hours: int
 
 
 class SetStateAside(Struct, frozen=True):

@@ -58,6 +58,7 @@ REFUSED: list[tuple[str, dict[str, Any] | None, str]] = [
 @pytest.fixture(scope="module")
 def daemon(tmp_path_factory: pytest.TempPathFactory) -> Iterator[CannedDaemon]:
     with canned_daemon(tmp_path_factory.mktemp("notations") / "run" / "control.sock") as daemon:
+        daemon.answers["status"] = {"notes": []}
         yield daemon
 
 
@@ -79,7 +80,7 @@ def test_a_request_means_what_its_clean_form_means(
     daemon.asked.clear()
     for body in (written, meant):
         send(api, operation, body)
-    first, second = daemon.asked
+    first, second = (command for command in daemon.asked if command.name != "status")  # A join asks that first.
     assert first == second
 
 

@@ -214,6 +214,7 @@ def test_json_may_stand_before_and_after_the_command(daemon: CannedDaemon, where
 )  # fmt: skip
 def test_every_command_prints_the_daemons_answer_as_json(daemon: CannedDaemon, typed: str) -> None:
     answer = {"healthy": True, "own": ["words"]}
+    daemon.answers["status"] = STATUS
     daemon.answers[typed.split()[0]] = answer
     result = run(daemon, *typed.split(), "--json", stdin=TOKEN)
     assert result.exit_code == 0
@@ -388,6 +389,7 @@ def test_a_duration_that_is_too_long_is_named_as_it_was_typed(daemon: CannedDaem
 @pytest.mark.parametrize("is_member", [False, True])
 def test_an_expired_token_shows_a_wrong_clock_only_if_a_peer_accepted_it(daemon: CannedDaemon, is_member: bool) -> None:
     daemon.answers |= {"join-mesh": {**MADE, "already": is_member}, "list-meshes": {"meshes": []}}
+    daemon.answers["status"] = STATUS
     done = run(daemon, "join-mesh", "-", stdin=vectors("internals/formats.md", "token")["text"])
     assert done.exit_code == 0, done.stderr
     assert ("clock" in done.stderr) is not is_member

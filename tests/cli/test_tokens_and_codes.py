@@ -18,6 +18,8 @@ from tests.cli.commands import LONG, MADE, TOKEN, process, read_terminal, run
 from tests.documents.vectors import vectors
 from tests.helpers.canned_daemon import CannedDaemon
 
+JOINS = {"status": {"notes": []}, "join-mesh": MADE}
+
 
 def test_an_invitation_is_by_default_for_one_machine_and_one_day(daemon: CannedDaemon) -> None:
     daemon.answers["invite"] = {"token": TOKEN}
@@ -93,19 +95,19 @@ def test_a_node_without_an_address_wastes_no_invitation_on_a_code(daemon: Canned
 
 
 def test_joining_takes_the_token_from_a_file_or_from_standard_input(daemon: CannedDaemon, tmp_path: Path) -> None:
-    daemon.answers["join-mesh"] = MADE
+    daemon.answers |= JOINS
     broken = f"  {TOKEN[:50]}\r\n{TOKEN[50:]}\n"
     (tmp_path / "token").write_text(broken)
     for result in (run(daemon, "join-mesh", str(tmp_path / "token")), run(daemon, "join-mesh", "-", stdin=broken)):
         assert result.exit_code == 0
         assert "paris" in result.stdout
         assert daemon.last() == {"token": TOKEN}
-    assert len(daemon.asked) == 2
+    assert [command.name for command in daemon.asked].count("join-mesh") == 2
 
 
 @pytest.mark.parametrize("typed", [TOKEN, f" {TOKEN[:50]}\r\n{TOKEN[50:]}\n"], ids=["whole", "wrapped"])
 def test_a_token_as_an_argument_joins_with_a_warning_and_is_not_repeated(daemon: CannedDaemon, typed: str) -> None:
-    daemon.answers["join-mesh"] = MADE
+    daemon.answers |= JOINS
     result = run(daemon, "join-mesh", typed, "--json")
     assert (result.exit_code, daemon.last()) == (0, {"token": TOKEN})
     assert "shell's history" in result.stderr
@@ -122,7 +124,7 @@ def test_a_token_as_another_argument_is_not_repeated(daemon: CannedDaemon, typed
 def test_a_file_called_like_a_token_is_read(
     daemon: CannedDaemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    daemon.answers["join-mesh"] = MADE
+    daemon.answers |= JOINS
     (tmp_path / "smeg1.token").write_text(TOKEN)
     monkeypatch.chdir(tmp_path)
     assert run(daemon, "join-mesh", "smeg1.token").exit_code == 0
@@ -166,7 +168,7 @@ QUOTED_MAIL = "".join(f"> {REAL_TOKEN[at : at + 76]}\n" for at in range(0, len(R
 def test_a_pasted_token_is_not_shown_and_nothing_is_left_for_the_shell(
     daemon: CannedDaemon, pasted: str, token: str
 ) -> None:
-    daemon.answers |= {"list-meshes": {"meshes": []}, "join-mesh": MADE}
+    daemon.answers |= {"list-meshes": {"meshes": []}, **JOINS}
     terminal, end = pty.openpty()
     try:
         # In a session of its own, the process has no /dev/tty to read from instead.
@@ -188,7 +190,7 @@ def test_a_pasted_token_is_not_shown_and_nothing_is_left_for_the_shell(
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le"])
 def test_a_token_file_may_have_any_encoding(daemon: CannedDaemon, tmp_path: Path, encoding: str) -> None:
-    daemon.answers["join-mesh"] = MADE
+    daemon.answers |= JOINS
     (tmp_path / "token").write_bytes(f'{{"token": "{TOKEN}"}}\r\n'.encode(encoding))
     assert run(daemon, "join-mesh", str(tmp_path / "token")).exit_code == 0
     assert daemon.last() == {"token": TOKEN}

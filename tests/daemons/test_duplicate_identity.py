@@ -8,6 +8,8 @@ from collections.abc import Iterator
 import pytest
 
 from scenarios.real.hosts import World
+from smeg.edges.disk.machine_file import save_machine, this_machine
+from smeg.model.storage.machine import Machine
 from tests.daemons.natted import Nat
 from tests.helpers.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
 
@@ -61,6 +63,20 @@ def test_a_clone_of_the_only_peer_pauses_and_can_be_stopped(world: World) -> Non
     copy.stop()
     assert states(admin) == ["active"]
     assert list(copy.host.folder.glob("state/meshes/*/root.key"))
+
+
+@pytest.mark.skipif(this_machine().id_hash is None, reason="needs a machine id")
+def test_a_join_with_the_state_of_another_machine_stops_before_it_uses_the_code(world: World) -> None:
+    copy = Node(world.host("copy"), "dry-run")
+    copy.start()
+    copy.call("new-mesh", name=MESH)
+    copy.stop()
+    save_machine(copy.host.folder / "state", Machine("original", "another id"))
+    copy.start()
+    refused = copy.cli("join-mesh", "7-amber-fox@127.0.0.1", check=False)
+    assert refused.returncode == 1
+    assert "keys and meshes of original" in refused.stderr
+    wait_for_value("it works as a moved disk", lambda: (states(copy), copy.problems()), (["active"], []), 10)
 
 
 @pytest.mark.long

@@ -1,4 +1,4 @@
-"""Of two daemons with the keys of one node, the later one pauses for as long as the other answers."""
+"""Of two daemons with the keys of one node, the copy or else the later one pauses for as long as the other answers."""
 
 from __future__ import annotations
 
@@ -11,11 +11,13 @@ from actors.mesh.identity.duplicate_identity import RESUME_AFTER
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import Secret
 from smeg.errors import LocalError
+from smeg.model.storage.machine import MachineChange
 from smeg.util.replacing import replace
 from smeg.wire.payloads import PayloadKind
 from tests.daemons.simulated import HB, problems
 
 ROLES = pytest.mark.parametrize("role", ["peer", "client"])
+OTHER_MACHINE = MachineChange("original", is_other_machine=True)
 
 
 def mesh_of(*settings: dict[str, Any], seed: int = 1) -> World:
@@ -37,9 +39,10 @@ def enter(members: list[Host], mesh: str) -> None:
         host.ask("join-mesh", token=members[0].ask("invite", mesh=mesh)["token"])
 
 
-def clone(original: Host, **settings: Any) -> Host:
+def clone(original: Host, change: MachineChange | None = None, **settings: Any) -> Host:
     copy = original.world.hosts[-1]
     copy.disk = original.disk.copy()
+    copy.disk.machine_change = change
     original.world.network.share_key(copy.station, original.station.curve)
     copy.start(**settings)
     original.world.run(0.01)
@@ -226,3 +229,30 @@ def test_a_clone_of_an_admin_keeps_its_keys() -> None:
     copy = clone(world.hosts[0], token=token_of(world))
     world.run(200.0)
     assert (copy.ended, states(copy)) == ([], {"paused"})
+
+
+@pytest.mark.slow
+@ROLES
+def test_a_clone_that_starts_first_yields_to_the_original_and_only_it_sets_its_state_aside(role: str) -> None:
+    world = mesh_of({}, {"role": role})
+    admin, original, _ = world.hosts
+    before, token = published(admin, original), token_of(world)
+    original.crash()
+    copy = clone(original, OTHER_MACHINE, role=role, token=token)
+    world.run(100.0)
+    assert states(copy) == {"active"}, "it may be a moved disk, or a recreated container"
+    original.start(role=role, token=token)
+    assert gives_way(copy)
+    assert stay_active([original], 80.0)
+    assert (published(admin, original), problems(original)) == (before, [])
+    assert original.disk.load().meshes
+    assert not copy.disk.load().meshes
+
+
+def test_a_state_from_another_machine_refuses_to_join() -> None:
+    world = mesh_of({}, {})
+    world.hosts[1].crash()
+    copy = clone(world.hosts[1], OTHER_MACHINE)
+    world.run(1.0)
+    with pytest.raises(LocalError, match="keys and meshes of original"):
+        copy.ask("join-mesh", token=token_of(world).reveal().decode())

@@ -184,5 +184,5 @@ def test_a_daemon_that_is_stopped_while_it_joins_says_so_and_forgets(other: Daem
         error = check_refusal(process.wait(10 * PATIENCE), *process.communicate())
     assert error.code == "daemon-stopping"
     left = {path.name for path in other.state.iterdir()}
-    assert left == {"curve.key", "identity.key", "last-host", "meshes", "state.db"}
+    assert left == {"curve.key", "identity.key", "last-host", "machine.json", "meshes", "state.db"}
     assert other.mesh_folders() == before

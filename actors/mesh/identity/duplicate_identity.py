@@ -8,6 +8,7 @@ Nothing on this host tells a clone from a machine that has moved. So a duplicate
 4. The younger daemon pauses (`actors/node/duplicate_identity.py`). It keeps sending challenges, but responds to none.
    When it gets no more responses, it resumes with an uptime of zero.
 
+A daemon whose state is from another machine reports a negative uptime, so it is younger than any on the saved machine.
 A daemon that was restored from a backup never pauses. The other daemon stops instead (`backup_recovery.py`).
 Challenges and responses share the payload kind `DUPLICATE_HELLO`.
 """
@@ -50,6 +51,8 @@ REPORT_SECONDS = 5.0
 MESSAGE_RATE = 5.0
 MESSAGE_BURST = 20.0
 """The token bucket for each sender key, in messages per second and messages."""
+OTHER_MACHINE_PENALTY = 2.0**32
+"""Seconds that a daemon subtracts from its uptime if its state is from another machine. No uptime is that long."""
 MAX_SENDERS = 1024
 MAX_PAUSED_DUPLICATES = 1024
 
@@ -105,6 +108,7 @@ class DuplicateDetector:
         """After a resume, for each mesh that has not restarted yet: the counter that the duplicate may have reached."""
         self._report_ends_at: float | None = None
         self.pause: Pause | None = None
+        self.is_on_other_machine = False
 
     @property
     def duplicate_has_just_paused(self) -> bool:
@@ -186,9 +190,13 @@ class DuplicateDetector:
 
     def _is_younger(self, response: IdentityMessage, sent_at: float, now: float) -> bool:
         """The duplicate read its uptime (`age`) between `sent_at` and now. In case of doubt, the ids decide."""
-        min_own_uptime = sent_at - self._started_at
-        max_own_uptime = now - self._started_at
+        min_own_uptime = self._uptime(sent_at)
+        max_own_uptime = self._uptime(now)
         return response.age > max_own_uptime or (response.age >= min_own_uptime and response.daemon < self._id)
+
+    def _uptime(self, at: float) -> float:
+        penalty = OTHER_MACHINE_PENALTY if self.is_on_other_machine else 0.0
+        return at - self._started_at - penalty
 
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
@@ -231,8 +239,7 @@ class DuplicateDetector:
 
     def _message(self, state: _MeshState, to: Contact, purpose: MessageKind, nonce: bytes, now: float) -> Message:
         inputs = state.inputs
-        uptime = now - self._started_at
-        message = IdentityMessage(purpose, self._id, nonce, uptime, inputs.restored, inputs.counter)
+        message = IdentityMessage(purpose, self._id, nonce, self._uptime(now), inputs.restored, inputs.counter)
         # A connection with this node's own key leads straight to the duplicate.
         kind = PayloadKind.DUPLICATE_HELLO_FORWARDED if to.curve == self._curve else PayloadKind.DUPLICATE_HELLO
         payload = pack(kind, [identity_challenges.seal(message, inputs.mesh, self._identity)])

@@ -39,7 +39,7 @@ class IdentityMessage(Struct, frozen=True):
     nonce: bytes
     """Random in a challenge. A response repeats the nonce of its challenge."""
     age: float
-    """The sender's uptime in seconds, by its monotonic clock."""
+    """The sender's uptime in seconds, by its monotonic clock. Negative if its state is from another machine."""
     restored: int
     """When the sender's state was restored from a backup, in Unix seconds; 0 if never."""
     counter: int

@@ -39,6 +39,7 @@ from smeg.edges.disk.files import (
     write_file,
 )
 from smeg.edges.disk.keyfiles import read_secret
+from smeg.edges.disk.machine_file import forget_machine
 from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, MeshFolder, is_folder_of_left_mesh
 from smeg.edges.disk.restored_name import write_restored_name
@@ -142,6 +143,7 @@ def finish_restore(folder: Path) -> None:
             append_suffix(folder / DATABASE, "-wal").unlink(missing_ok=True)
         # The notices about lost memberships, such as evictions, concern the identity that is being replaced.
         clear_ended_meshes(folder)
+        forget_machine(folder)
         for path in committed.glob(f"{MESHES}/*"):
             os.replace(path, _unused_path(folder / MESHES / path.name))
         for path in [path for path in committed.iterdir() if path.is_file()]:

@@ -78,6 +78,9 @@ NODE_FILES = (
         "The write-ahead log. A change is confirmed only after it has been copied into `state.db`.", remedy="database"),
     LOCK := StateFile("lock", Format.TEXT, Policy.CACHE, "The running daemon's lock.", never_follows_links=True),
     LAST_HOST := StateFile("last-host", Format.TEXT, Policy.CACHE, "The boot and network namespace of the last start."),
+    MACHINE := StateFile(
+        "machine.json", Format.JSON, Policy.CACHE,
+        "The host name and a hash of the machine id, by which a clone is told from its original.", in_backup=False),
     STAYS_OUT := StateFile(
         "stays-out.*", Format.MARKER, Policy.SETTING,
         "Prevents rejoining the mesh with this id by a configured token."),

@@ -34,6 +34,7 @@ from smeg.edges.disk.files import clear_temporaries, ensure_private_folder, stor
 from smeg.edges.disk.last_host import is_last_host, record_host
 from smeg.edges.disk.loader import unreadable
 from smeg.edges.disk.lock import StateLock
+from smeg.edges.disk.machine_file import compare_machine, save_hours_alone, save_machine, this_machine
 from smeg.edges.disk.mesh_description import secret_keys
 from smeg.edges.disk.mesh_folder import BACKED_UP, EXPORTED, MANIFEST, MeshFolder, is_folder_of_left_mesh
 from smeg.edges.disk.node_keys import NodeKeys
@@ -42,6 +43,7 @@ from smeg.edges.disk.symlinks import refuse_links
 from smeg.errors import LocalError, Problem
 from smeg.messages import Loaded
 from smeg.model.storage.damage import Damage, Fault, StateDamage
+from smeg.model.storage.machine import MachineChange
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.problems.daemon import DATABASE_DAMAGED, STORE_FAILED
@@ -119,7 +121,21 @@ class Store:
             meshes = [self._attach_documents_and_record_loss(mesh, documents.get(mesh.id, ())) for mesh in meshes]
 
         identity_key, transport_key = self._keys.secrets()
-        return Loaded(identity_key, transport_key, tuple(meshes), self.take_problems(), ended, self.damage)
+        change = self._compare_machine()
+        return Loaded(identity_key, transport_key, tuple(meshes), self.take_problems(), ended, self.damage, change)
+
+    def _compare_machine(self) -> MachineChange | None:
+        """A state without meshes belongs to the machine that it is on."""
+        # A full disk must not keep the daemon from starting. The next start saves the machine.
+        with suppress(LocalError):
+            if self._known or self._unloaded:
+                return compare_machine(self._folder, this_machine())
+            save_machine(self._folder, this_machine())
+        return None
+
+    def save_hours_alone(self, hours: int) -> None:
+        self._check_open()
+        save_hours_alone(self._folder, this_machine(), hours)
 
     def _read_unloaded_meshes(self) -> list[StoredMesh]:
         """Those that can run, without their documents."""

@@ -54,6 +54,22 @@ def test_only_the_later_daemon_pauses() -> None:
     assert (earlier.pause is None, later.pause is None) == (True, False)
 
 
+@pytest.mark.parametrize(
+    ("earlier_has_moved", "later_has_moved", "earlier_pauses"),
+    [(True, False, True), (False, True, False), (True, True, False)],
+)
+def test_a_state_from_another_machine_loses_whatever_the_uptimes(
+    earlier_has_moved: bool, later_has_moved: bool, earlier_pauses: bool
+) -> None:
+    now = 10 * 365 * 86400.0
+    earlier, later = daemon(0.0), daemon(now - 1.0)
+    earlier.is_on_other_machine, later.is_on_other_machine = earlier_has_moved, later_has_moved
+    earlier_answer, later_answer = answer(earlier, later, now), answer(later, earlier, now)
+    earlier.receive(later_answer, now + 0.1)
+    later.receive(earlier_answer, now + 0.1)
+    assert (earlier.pause is not None, later.pause is not None) == (earlier_pauses, not earlier_pauses)
+
+
 def test_an_answer_to_the_daemon_before_a_restart_proves_nothing() -> None:
     old_answer = answer(daemon(0.0), daemon(100.0), 100.0)
     restarted = daemon(101.0)
