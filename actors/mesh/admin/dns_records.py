@@ -168,8 +168,9 @@ class DnsRecordCommands:
         current = self._directory.facts.settings.dns_records.by_key
         if record.is_external and (record.base == self._zone or closest(record.base, self._mesh_zones)):
             raise LocalError("bad-argument", f"{record.base} is reserved for the zones of meshes", "use another domain")
-        if record.key not in current:
+        if current.get(record.key) != record:
             self._check_is_unused(record)
+        if record.key not in current:
             with_new = DnsRecords([*current.values(), record])
             if len(with_new.by_key) > MAX_NAMES:
                 raise _too_many(f"a mesh can have at most {MAX_NAMES} DNS records")

@@ -46,6 +46,14 @@ def test_names_that_are_refused(world: AdminsWorld, name: str, target: str, reas
     assert reason in refusal(world.hosts[0], "add-name", name=name, target=target).message
 
 
+def test_replacing_a_pinned_name_does_not_give_it_to_another_machine(world: AdminsWorld) -> None:
+    admin = world.hosts[0]
+    admin.do("add-name", name="host2", target="host2")
+    problem = refusal(admin, "add-name", name="host2", target="host1", replace=True)
+    assert "resolves to the member host2" in problem.message
+    admin.do("remove-name", name="host2")
+
+
 def test_a_member_is_a_target_in_every_form_in_which_it_is_shown(world: AdminsWorld) -> None:
     admin = world.hosts[0]
     (row,) = (each for each in admin.dashboard.members(MESH)["members"] if each["name"] == "host2")
