@@ -3,13 +3,14 @@
 Clocks are not used, since they may be wrong. Instead, each node lists in its signed record the members that had its
 name before it, as a name or an alias (`earlier_holders`), and all nodes read the same records.
 
-A node that has left, or is no longer listed because it was offline, has no name, so a newcomer gets the name at once.
+A permanent member keeps its name while it is offline (`keeps_name_offline`). A node that has left, or is no longer
+listed because it was offline, has no name, so a newcomer gets the name at once.
 An offline node may return, so the newcomer lists it, too, and the name never resolves to two machines.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Container, Mapping
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_EARLIER_HOLDERS, Member
@@ -17,6 +18,7 @@ from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.membership.precedence import prefer_permanent, tenure_of
 from smeg.util.schedule import Schedule
+from smeg.wire.versions import is_unsupported, runs_1_9
 
 CHECK_DELAYS = (1.0, 5.0)
 """Seconds after a name change at which a node looks for namesakes. The last check waits for the initial sync. The node
@@ -59,6 +61,28 @@ def name_keepers(members: Mapping[NodeKey, Member], namesakes: Collection[NodeKe
 
     # If the records form a cycle, nobody was first, and all keep the name.
     return [key for key in earlier_holders if not is_later(key)] or list(namesakes)
+
+
+def keeps_name_offline(member: Member) -> bool:
+    """Before 2.0, the name of an offline member went to its namesake, and an upgrade must not move it back."""
+    protocol = member.record.protocol
+    return not (member.is_temporary or runs_1_9(protocol) or is_unsupported(protocol))
+
+
+def present_keepers(
+    members: Mapping[NodeKey, Member], namesakes: Collection[NodeKey], pruned: Container[NodeKey]
+) -> list[NodeKey]:
+    """The `name_keepers` among the namesakes that have not yielded the name by being offline (`pruned`)."""
+    competing = [key for key in namesakes if key not in pruned or keeps_name_offline(members[key])]
+    return name_keepers(members, competing or namesakes)
+
+
+def name_holders(
+    members: Mapping[NodeKey, Member], namesakes: Collection[NodeKey], pruned: Container[NodeKey]
+) -> list[NodeKey]:
+    """The members that a name means now: its `present_keepers`, and of several, those that are online."""
+    keepers = present_keepers(members, namesakes, pruned)
+    return [key for key in keepers if key not in pruned] or keepers
 
 
 class NameConflictCheck:
@@ -117,7 +141,9 @@ class NameConflictCheck:
     def _holders_among(self, nodes: Mapping[NodeKey, Member], name: str) -> list[NodeKey]:
         claimants = [key for key, member in nodes.items() if name in names_of(member) and self._is_earlier(member)]
         contenders = label_contenders(nodes, name, claimants)
-        return sorted(name_keepers(nodes, contenders))
+        # The first holder may yield when it is offline, and the next one must then still be ahead of this node.
+        lasting = [key for key in contenders if keeps_name_offline(nodes[key])]
+        return sorted({*name_keepers(nodes, contenders), *name_keepers(nodes, lasting)})
 
     def _is_earlier(self, member: Member) -> bool:
         """Whether a member had the name before this node. A member is later if it lists this node as earlier, has

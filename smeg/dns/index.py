@@ -6,7 +6,7 @@ Four kinds of labels resolve to a member, in this order of precedence:
 - A DNS record that an admin has added. If its target is no member, the label resolves to no other member or device.
 - Its alias. If several members claim an alias, the one with the lowest key has it, even while that member is offline.
   `aliases.py` has the exception for ephemeral members.
-- Its name, which it chooses freely. The name resolves to the live member that had it first.
+- Its name, which it chooses freely. The name resolves to the member that had it first (`name_holders`).
 
 A label resolves to a device only if it resolves to no member. Before aliases and names are compared, a permanent member
 or any device of a permanent peer excludes the temporary claimants (`MeshNames.contenders`), even while it is offline.
@@ -20,7 +20,7 @@ from ipaddress import IPv6Address
 from itertools import chain
 from typing import Any
 
-from smeg.crdt.name_conflicts import label_contenders, name_keepers
+from smeg.crdt.name_conflicts import label_contenders, name_holders, name_keepers
 from smeg.dns.aliases import alias_holder
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
@@ -132,8 +132,7 @@ class MeshNames:
         contenders = self.contenders(label)
         if with_alias := contenders.intersection(self._aliases.get(label, ())):
             return (alias_holder(self.members, with_alias, self._pruned),)
-        earliest_holders = name_keepers(self.members, self._prefer_alive(contenders))
-        return tuple(sorted(earliest_holders)[:MAX_MEMBERS])
+        return tuple(sorted(name_holders(self.members, contenders, self._pruned))[:MAX_MEMBERS])
 
     def claimants(self, label: str) -> set[NodeKey]:
         """The members that have this name or alias."""

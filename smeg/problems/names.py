@@ -80,11 +80,11 @@ MEMBER_RECORD_FULL = ProblemKind(
 NAME_SHARED = ProblemKind(
     "name-shared",
     Severity.NOTE,
-    "Another online member has the node's name, or the node is temporary and has lost its name.",
+    "Another machine holds the node's name, or an online member has the same name.",
     "give this one another name with `smeg-cli rename NAME`",
     holder="run `smeg-cli rename NAME` on that member",
     reinstalled="if {holder} is this host before a reinstallation, ask an admin to run "
-    "`smeg-cli evict {mesh} {holder}`; otherwise give this one another name with `smeg-cli rename NAME`",
+    "`smeg-cli {command} {mesh} {holder}`; otherwise give this one another name with `smeg-cli rename NAME`",
 )
 NAME_CONFLICT = ProblemKind(
     "name-conflict",

@@ -43,7 +43,7 @@ def test_a_laptop_that_returns_as_a_guest_learns_how_to_get_its_name():
     assert holders(admin, "laptop") == (old.key,)
     remedy = f"smeg-cli evict demo {old.id[:12]}"
     assert "because this node is temporary" in notes(new, "name-shared")
-    assert remedy in notes(new, "name-shared")
+    assert f"smeg-cli forget demo {old.id[:12]}" in notes(new, "name-shared")
     assert remedy in notes(admin, "name-conflict")
     assert admin.refuses("why", "laptop")["code"] == "ambiguous-node"
     admin.do("evict", node=old.id)

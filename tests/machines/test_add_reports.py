@@ -64,4 +64,4 @@ def test_the_problems_and_notes_of_a_server_are_shown_after_a_failure_and_a_succ
     (host,) = answer_to(laptop, add)["hosts"]
     assert host["problems"] == []
     assert sum("another process uses UDP port 51820" in note for note in host["notes"]) == 1
-    assert sum("is called laptop, too" in note for note in host["notes"]) == 1
+    assert sum("the name laptop is taken" in note for note in host["notes"]) == 1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -9,9 +10,11 @@ from smeg.crdt.name_conflicts import NameConflictCheck, name_keepers
 from smeg.dns.index import MeshNames
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import OwnRecord
+from smeg.documents.records import OwnRecord, Restriction
 from smeg.model.membership.members import Members
+from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
+from smeg.wire.versions import VERSION
 from tests.helpers.builders import QUICK, MadeMesh, NodeStore
 
 HOME = MadeMesh("home")
@@ -35,13 +38,30 @@ def leads_to(everybody: Members, *dead: int) -> list[int]:
     return sorted([node.key for node in NODES].index(key) for key in names.members_named("web"))
 
 
-def test_the_first_keeps_the_name_until_it_is_dead_and_has_it_again_when_it_is_back() -> None:
+def test_the_first_keeps_the_name_while_it_is_offline() -> None:
     everybody = members([set(), {0}, {0}])
     assert leads_to(everybody) == [0]
     assert leads_to(everybody, 1) == [0]
-    # This is the case after a reinstallation, when nobody has evicted the old node.
-    assert leads_to(members([set(), {0}]), 0) == [1]
-    assert leads_to(everybody, 0) == [1, 2]
+    assert leads_to(everybody, 0) == [0]
+
+
+def with_first(everybody: Members, protocol: int = VERSION, ends: int | None = None) -> Members:
+    first = everybody[NODES[0].key]
+    record = replace(first.record, protocol=protocol)
+    return everybody.change({first.key: replace(first, record=record, restriction=Restriction(ends=ends))})
+
+
+@pytest.mark.parametrize("change", [{"protocol": 12}, {"protocol": 6}, {"ends": 2**32}])
+def test_a_temporary_member_or_one_from_before_2_0_yields_while_it_is_offline(change: dict[str, int]) -> None:
+    everybody = with_first(members([set(), {0}]), **change)
+    assert leads_to(everybody) == [0]
+    assert leads_to(everybody, 0) == [1]
+
+
+def test_a_newcomer_also_lists_the_successor_of_a_holder_that_yields() -> None:
+    everybody = with_first(members([set(), {0}, set()]), protocol=12)
+    listed = NameConflictCheck(NODES[2].key).poll("web", everybody, Schedule(60))
+    assert set(listed or ()) == {NODES[0].key, NODES[1].key}
 
 
 def test_members_share_a_name_if_no_record_orders_them() -> None:

@@ -34,6 +34,9 @@ def test_a_newcomer_with_a_taken_name_does_not_take_it_over(seed: int) -> None:
     newcomer.start()
     older.crash()
     others = [host for host in world.hosts if host is not older]
+    assert world.run(30.0, lambda: all(older.key in host.dashboard.find("demo").pruned for host in others))
+    assert all(led_to(host, "web") == {older.name} for host in others)
+    founder.ask("forget", mesh="demo", node="web")
     assert world.run(30.0, lambda: all(led_to(host, "web") == {newcomer.name} for host in others))
     older.start()
     assert world.run(30.0, lambda: all(led_to(host, "web") == {older.name} for host in world.hosts))

@@ -58,8 +58,15 @@ def test_an_evict_by_name_says_which_of_the_two_is_dead(world: World) -> None:
     assert f"{node_id(new.key)[:12]} (online)" in problem.message
 
 
-def test_why_finds_the_living_node_of_a_name(world: World) -> None:
+def test_its_name_is_free_when_the_old_node_is_forgotten_and_status_says_so(world: World) -> None:
     admin, old, new = world.hosts
+    (note,) = (each for each in new.dashboard.status(None, new.runtime.now())["notes"] if each["code"] == "name-shared")
+    assert f"the name {old.name} is taken" in note["message"]
+    assert f"smeg-cli forget {MESH} {node_id(old.key)[:12]}" in note["hint"]
+    assert "smeg-cli rename" in note["hint"]
+    assert admin.dashboard.why(old.name, 0)["destination"] == address(admin, old)
+    admin.ask("forget", mesh=MESH, node=old.name)
+    assert world.run(5.0, lambda: len(states(admin)) == 2)
     assert admin.dashboard.why(old.name, 0)["destination"] == address(admin, new)
 
 

@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from actors.control.reports.shared.mesh_view import MeshView
 from smeg.commands.values import SHORT_ID_LENGTH
-from smeg.crdt.name_conflicts import name_keepers
+from smeg.crdt.name_conflicts import name_holders
 from smeg.dns.external_domains import ExternalDomains
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
@@ -211,7 +211,7 @@ def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
 
 def find_memberships(views: Views, text: str) -> list[tuple[MeshView, NodeKey]]:
     """Find a node by its name, its id or a unique prefix of the id, and return it with each of its meshes. As in DNS, a
-    duplicate name means the live node that had it first (`name_keepers`). Raises `LocalError`."""
+    duplicate name means the node that had it first (`name_holders`). Raises `LocalError`."""
     members = {key: member for view in views.values() for key, member in view.table.items()}
     gone = {key for view in views.values() for key in view.former_members.nodes()} - members.keys()
     former = (Candidate(key, node_id(key), rank=1) for key in gone)  # Members have rank 0, which is preferred.
@@ -221,8 +221,7 @@ def find_memberships(views: Views, text: str) -> list[tuple[MeshView, NodeKey]]:
         raise _unknown_node_error(views, members, text)
 
     pruned = {key for view in views.values() for key in view.pruned}
-    alive = [key for key in matches if key not in pruned]
-    keepers = name_keepers(members, namesakes=alive or matches)
+    keepers = name_holders(members, matches, pruned)
     if len(keepers) > 1:
         raise ambiguous_name_error(text, [describe_member(members[each], each in pruned) for each in keepers])
 

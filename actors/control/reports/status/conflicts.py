@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from ipaddress import IPv6Address
 from itertools import islice
 
 from actors.control.reports.shared.mesh_view import MeshView
 from smeg.commands.values import SHORT_ID_LENGTH
+from smeg.crdt.name_conflicts import present_keepers
 from smeg.dns.aliases import may_share_alias
 from smeg.dns.index import MeshNames
 from smeg.documents.addresses import node_id
@@ -71,7 +72,7 @@ def _alias_conflict(view: MeshView, names: MeshNames, own: NodeKey, alias: str) 
 
 
 def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
-    """A note if an online member has this node's name too, or if a permanent machine keeps it from this node."""
+    """A note if an online member has this node's name too, or if another machine keeps it from this node."""
     names = view.refreshed_names()
     name = view.record_name(node)
     if node not in names.claimants(name) or name in names.dns_records:
@@ -79,26 +80,35 @@ def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
     holders = names.members_named(name)
     if _alias_holder(names, name) not in (None, node):
         return []  # `name_conflicts` reports this.
-    if node not in names.contenders(name):
-        is_offline = bool(holders) and holders[0] in view.pruned
-        remedy, holder = ("reinstalled", _short_id(holders[0])) if is_offline else (DEFAULT_REMEDY, "")
-        note = NAME_SHARED.problem(_outranked(view, names, "name", name), remedy, mesh=view.name, holder=holder)
-        return [view.with_admin_hint(note)]
+    contenders = names.contenders(name)
+    if node not in contenders:
+        return [_taken_note(view, _outranked(view, names, "name", name), holders)]
+
+    keepers = present_keepers(view.table, contenders, view.pruned)
+    if rivals := sorted(set(keepers) - {node}):
+        outcome = "resolves to that one, which had it first"
+        if node in keepers:
+            outcome = "may resolve to either while it is not known which was first"
+        message = f"in {view.name}, the name {name} is taken by {_describe_all(view, [*rivals])}, and {outcome}"
+        return [_taken_note(view, message, rivals)]
 
     other_live_claimants = names.claimants(name) - view.pruned - {node}
     namesakes = {key for key in other_live_claimants if view.record_name(key) == name}
     if not namesakes:
         return []
-    if namesakes.isdisjoint(names.contenders(name)):
-        outcome = "the name resolves to this node, because that one is temporary"
-    elif holders == (node,):
-        outcome = "the name resolves to this node, which had it first"
-    elif node in holders:
-        outcome = "the name may resolve to either"
-    else:
-        outcome = "the name resolves to that one, which had it first"
-    message = f"another member of {view.name} is called {name}, too, and {outcome}"
-    return [NAME_SHARED.problem(message, "holder" if holders == (node,) else DEFAULT_REMEDY)]
+    reason = "because that one is temporary" if namesakes.isdisjoint(contenders) else "which had it first"
+    message = f"another member of {view.name} is called {name}, too, and the name resolves to this node, {reason}"
+    return [NAME_SHARED.problem(message, "holder")]
+
+
+def _taken_note(view: MeshView, message: str, holders: Sequence[NodeKey]) -> Problem:
+    """The holder may be this host before a reinstallation, even if it does not count as offline yet."""
+    if len(holders) != 1:
+        return NAME_SHARED.problem(message)
+    (holder,) = holders
+    command = "evict" if holder in view.admin_nodes else "forget"  # An admin cannot be forgotten.
+    note = NAME_SHARED.problem(message, "reinstalled", command=command, mesh=view.name, holder=_short_id(holder))
+    return view.with_admin_hint(note)
 
 
 def _outranked(view: MeshView, names: MeshNames, kind: str, label: str) -> str:
