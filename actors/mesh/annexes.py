@@ -42,9 +42,10 @@ def non_route_bodies(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
     """By label, the non-empty bodies with the routing state other than routes."""
     bodies = {
         ipv4.LABEL: ipv4.encode_number(advertised.number) if advertised.number else b"",  # Its IPv4 host number.
+        # This goes before the subnets, because a subnet without its rank would count as the first site's.
+        seniority.LABEL: seniority.body(advertised.held_for),
         # Even an empty list of subnets asks all members to have IPv4 addresses.
         shares.LABEL: shares.annex_body(advertised.shares) if advertised.shares or advertised.ipv4_for_all else b"",
-        seniority.LABEL: seniority.body(advertised.held_for),  # How long this node has held disputed addresses.
         exit_chains.LABEL: exit_chains.body(advertised.chain),  # Its upstream exit nodes.
         # The prefixes that it cannot forward to.
         withheld_offers.LABEL: withheld_offers.body(advertised.withheld, advertised.impaired, advertised.unserved),

@@ -3,18 +3,9 @@
 from __future__ import annotations
 
 from actors.mesh.directory import MemberDirectory
-from smeg.errors import LocalError
-from smeg.util.notation import first_few
-from smeg.wire.versions import runs_1_9
+from smeg.model.membership.member_versions import require_upgraded
 
 
 def require_upgraded_members(directory: MemberDirectory, feature: str) -> None:
     """`feature` is the subject of the message, such as `a guest`. Raises `LocalError`."""
-    outdated = [member for member in directory.members.values() if runs_1_9(member.record.protocol)]
-    if not outdated:
-        return
-    names = first_few(member.record.name for member in outdated)
-    hint = "upgrade them, as with `smeg-cli upgrade --all`"
-    if offline := first_few(member.record.name for member in outdated if not directory.is_up(member.key)):
-        hint += f"; if an offline one ({offline}) is gone for good, run `smeg-cli forget {directory.mesh_name} NAME`"
-    raise LocalError("old-version", f"{feature} needs version 2.0 on all members, but these run 1.9.0: {names}", hint)
+    require_upgraded(directory.members.values(), directory.is_up, directory.mesh_name, feature)

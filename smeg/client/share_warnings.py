@@ -1,7 +1,7 @@
 """Warns if a subnet is about to be shared from the wrong machine, or would divert traffic from another subnet router.
 
 A site is the name that tells equal IPv4 subnets at different locations apart. The subnet's real addresses lead to the
-site whose name sorts first. Subnet routers of one site are redundant, and so are all those of one IPv6 subnet.
+site that shared it first. Subnet routers of one site are redundant, and so are all those of one IPv6 subnet.
 """
 
 from __future__ import annotations
@@ -52,23 +52,19 @@ def _duplicate_warnings(
 ) -> Iterator[Problem]:
     """Warn if other members share the same subnet. `is_off_link`: this host reaches it only by its default route."""
     duplicates = [row for row in rows if ip_network(row["network"]) == network]
-    if not duplicates:
+    winning_routers = [row for row in duplicates if row["site"] == row["first_site"]]
+    if not winning_routers:
         return
-    winning_site = min(row["site"] for row in duplicates)
-    winning_routers = [row for row in duplicates if row["site"] == winning_site]
     names = _names(winning_routers)
     mesh = winning_routers[0]["mesh"]
     # The warning about the default route has the better hint.
     hint = "" if is_off_link else _duplicate_hint(winning_routers[0])
 
-    is_redundant = network.version == 6 or winning_site == site
+    is_redundant = network.version == 6 or winning_routers[0]["site"] == site
     if is_redundant:
         if is_off_link:
             message = f"members of {mesh} may then route {network} through this machine instead of {names}"
             yield Problem("displaces-share", message)
-    elif site < winning_site:
-        message = f"this takes {network} from {names}: the members of {mesh} then route it through this machine"
-        yield Problem("displaces-share", message, hint)
     else:
         message = f"for the other members of {mesh}, {network} keeps leading to {names}"
         if is_off_link:

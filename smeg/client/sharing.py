@@ -70,11 +70,11 @@ def share_network(
     Before anything is changed, `warn` gets the warnings, and whether the share is new. It may raise to abort.
     """
     networks = [net, mapped_subnet] if mapped_subnet else [net]
-    existing = ask(SHARES({"networks": networks}))
     status = ask(STATUS({}))
     own_id = str(status["node"])
-    meshes = _exporting_meshes(existing["meshes"], net)
     site_label = label_or_text(site or status["name"])
+    existing = ask(SHARES({"networks": networks, "site": site_label}))
+    meshes = _exporting_meshes(existing["meshes"], net)
     _check_no_conflict(existing["shares"], own_id, net, mapped_subnet, site_label, is_site_explicit=site is not None)
     if ip_network(net).version == 4:  # IPv6 subnets have no site.
         _check_is_no_service(existing["service_addresses"], meshes, site_label)

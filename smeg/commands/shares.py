@@ -17,6 +17,8 @@ class ShareRow(Advertiser):
     range: str
     """The mapped subnet (1:1 NAT), which tells two sites with the same subnet apart."""
     site: str
+    first_site: str
+    """The site to which the real addresses of an IPv4 subnet lead: the one that shared it first."""
     translated: bool
     """Whether the subnet router uses source NAT, so that the subnet needs no route back to the mesh."""
     used: bool  # Whether this node routes the subnet through this subnet router.
@@ -70,6 +72,8 @@ class MeshOfShare(MeshName):  # A mesh, with this node's permissions in it.
 
 class SharesRequest(TypedDict):
     networks: NotRequired[list[str]]
+    site: NotRequired[str]
+    """The site at which this node is about to share the first network. The request fails if that needs an upgrade."""
 
 
 class ShareList(TypedDict):

@@ -28,11 +28,11 @@ from smeg.model.membership.precedence import Tenure, tenure_of
 from smeg.model.routes.shares import (
     Share,
     allowed_shares,
-    first_sites,
     held_mapped_subnet,
     is_ipv4_wanted,
     mapped_subnet_holders,
 )
+from smeg.model.routes.site_order import RouterRanks, first_sites, router_ranks
 from smeg.model.routes.sites import Sites
 from smeg.model.settings.dns_records import SubnetHost
 from smeg.model.settings.guest_members import GuestMembers
@@ -105,6 +105,10 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         """The IPv4 subnets that each member shares, as far as its certificate allows them."""
         return allowed_shares(self.members, self.annexes)
 
+    @cached_property
+    def router_ranks(self) -> RouterRanks:
+        return router_ranks(self.members, self.annexes, self.shares)
+
     def sites_of(self, host: NodeKey | SubnetHost) -> list[str]:
         """The site (named location) of a host in a shared subnet, or the sites at which a member shares subnets."""
         if isinstance(host, SubnetHost):
@@ -134,7 +138,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         for service in self.settings.service_addresses.values():
             if service.network not in held:
                 mapped_subnets[service.name, service.network] = service.network
-        return Sites(mapped_subnets, first_sites(self.shares))
+        return Sites(mapped_subnets, first_sites(self.shares, self.router_ranks))
 
     @cached_property
     def listings_with_evicted(self) -> Mapping[bytes, list[Listing]]:

@@ -47,7 +47,6 @@ from smeg.model.routes.problems import (
     offer_limited,
 )
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.model.routes.shares import routable_shares
 from smeg.model.timeouts import RESTART_DELAY
 from smeg.routing_table.across_meshes import ambiguous_names, bridged_by_others, hop_proofs, own_chain, with_names
 from smeg.routing_table.offered_prefixes import read_offers
@@ -308,11 +307,9 @@ class RoutingTable(Scheduled):
 
     def _update_ipv4(self, routed: RoutedMesh, now: float) -> None:
         """Update a mesh's IPv4 addresses, and the IPv4 subnets and service addresses that this node offers there."""
-        without_host_route = self._health.lost
-        subnets = routable_shares(self._policy.shares, without_host_route)
         routed.services.verdicts = self._service_verdicts.get(routed.id, {})
         routed.services.domain = f"{routed.name}.{self._policy.dns_zone}"
-        routed.update_ipv4(subnets, needed=self._policy.ipv4, wall=self._wall(), now=now)
+        routed.update_ipv4(self._policy.shares, self._health.lost, needed=self._policy.ipv4, wall=self._wall(), now=now)
 
     def _check_advertisements(self, routed: RoutedMesh, now: float) -> Mapping[NodeKey, Advertisements]:
         """Check the members' advertisements again. Returns the usable ones of each member whose set has changed."""

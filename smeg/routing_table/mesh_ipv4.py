@@ -36,6 +36,7 @@ from smeg.model.routes.shares import Location, MappedSubnet, Share
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.routing_table.claims import Conflict, OwnClaims
 from smeg.routing_table.configured_address import ConfiguredAddress
+from smeg.routing_table.own_ranks import OwnRanks
 from smeg.util.replacing import replace
 
 TAKEOVER_DELAY = 3.0
@@ -82,12 +83,13 @@ class MeshIpv4:
         self.taken_numbers: frozenset[int] | None = None
         """The numbers in use, if a member has listed them during the initial sync."""
         self._claims = OwnClaims(own)
+        self.ranks = OwnRanks(own)
         self._yielded: set[str] = set()
         """The claims that this node has given up, while its annexes still have them."""
         self._lost_mapped_subnets: set[MappedSubnet] = set()
         """Automatic ones lost in conflicts. They stay the last choice for good, as a competitor may return to one."""
         self.seniority: Mapping[str, int] = {}
-        """The ages of this node's contested claims, the start time of a configured one, and its recent losses."""
+        """The ages of this node's contested claims, the start time of a configured one, its ranks and its losses."""
         self._losses: list[tuple[_Loss, float]] = []
         """The reports of addresses and mapped subnets that were lost in conflicts, and until when each is shown."""
         self._unmet_problems: list[Problem] = []
@@ -151,7 +153,8 @@ class MeshIpv4:
         is_synced = self.initial_sync is InitialSync.COMPLETE
         self._claims.set_claims(_claim_names(self.number, self.shares), is_synced, now, facts.members)
         self._losses = [(loss, until) for loss, until in self._losses if until > now]
-        self.seniority = self._claims.published_values() | {loss.key: 1 for loss, _ in self._losses}
+        losses = {loss.key: 1 for loss, _ in self._losses}
+        self.seniority = self._claims.published_values() | self.ranks.published_values() | losses
 
         self._choose_subnet_routers(facts, pruned, now)
 
@@ -184,17 +187,19 @@ class MeshIpv4:
         times = (*takeovers.values(), self._claims.next_check(), self.configured.retry_at, *report_expiries)
         self.next_check = min((at for at in times if at is not None and at > now), default=None)
 
+        first_sites = facts.sites.first_sites
         found = subnets.choose_routers(
             self._network,
             self._own,
             by_node,
+            first_sites,
             is_reachable=lambda node: node not in pruned,
             before={**self._subnet_routers, **self._take_inherited_routers(facts)},
             stopped=stopped,
             impaired=self.impaired,
         )
         self._subnet_routers = {network: node for network, node in found.items() if self.accepts(network)}
-        self.shared_by_others = subnets.routers_by_prefix(self._network, self._own, by_node).keys()
+        self.shared_by_others = subnets.routers_by_prefix(self._network, self._own, by_node, first_sites).keys()
 
     def _take_inherited_routers(self, facts: MeshFacts) -> dict[IPv4Network, NodeKey]:
         routers = {}

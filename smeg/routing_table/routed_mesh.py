@@ -26,7 +26,7 @@ from smeg.model.routes.exit_chains import ExitChain
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
-from smeg.model.routes.shares import Share
+from smeg.model.routes.shares import Share, routable_shares
 from smeg.model.routes.withheld_offers import Withheld, impaired_subnets
 from smeg.model.settings.enforced_rules import read_report
 from smeg.routing_table.closed_subnets import ClosedSubnets
@@ -210,15 +210,20 @@ class RoutedMesh:
             return True
         return any(share.location in own_locations for share in self.facts.shares.get(node, ()))
 
-    def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
-        """Update the IPv4 addresses and the `wanted` shared subnets. `needed`: this node must have an IPv4 address."""
-        wanted = [share for share in wanted if self.policy.exports.permits(share.network)]
+    def update_ipv4(
+        self, configured: Collection[Share], lost: Collection[IPv6Network], needed: bool, wall: int, now: float
+    ) -> None:
+        """Update the IPv4 addresses and the `configured` shared subnets. The host has no route to the `lost` ones.
+        `needed`: this node must have an IPv4 address."""
+        exported = [share for share in configured if self.policy.exports.permits(share.network)]
+        wanted = routable_shares(exported, lost)
         self._update_services(shared_subnets=len(wanted))
         # A new provider's certificate comes a moment after the setting, which must not count as a refused subnet.
         granted = [share for share in self.services.shares if self.may_offer(mapped(share.network))]
-        wanted = [*wanted, *granted]
+        wanted = (*wanted, *granted)
 
         self.ipv4.set_policy(self.policy)
+        self.ipv4.ranks.update(self.facts, exported, self.ipv4.initial_sync)
         own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
         self.services.own_address = self.ipv4.address.ip if self.ipv4.address else None
 

@@ -22,7 +22,7 @@ def answer(daemon: CannedDaemon, may: bool, *shares: dict[str, Any]) -> None:
 
 
 def row(node: str, site: str) -> dict[str, Any]:
-    where = {"node": node * 52, "name": "x", "mesh": "home", "site": site}
+    where = {"node": node * 52, "name": "x", "mesh": "home", "site": site, "first_site": site}
     return {"network": OFFICE, **where, "range": "10.9.130.0/24", "translated": True}
 
 

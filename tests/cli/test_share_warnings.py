@@ -23,7 +23,8 @@ def route(prefix: str, interface: str = "eth0", **more: Any) -> ListedRoute:
 
 
 def of_pi(network: str, site: str = "pi") -> dict[str, str]:
-    return {"network": network, "name": "pi", "mesh": "home", "site": "" if ":" in network else site, "range": ""}
+    site = "" if ":" in network else site
+    return {"network": network, "name": "pi", "mesh": "home", "site": site, "first_site": site, "range": ""}
 
 
 @pytest.mark.parametrize(
@@ -45,7 +46,7 @@ def test_a_network_to_which_only_a_default_route_leads(routes: list[ListedRoute]
 @pytest.mark.parametrize(
     ("networks", "site", "other", "is_in_it", "code"),
     [
-        ([OFFICE], "cloud", OFFICE, True, "displaces-share"),
+        ([OFFICE], "cloud", OFFICE, True, "site-comes-later"),
         ([OFFICE], "web", OFFICE, True, "site-comes-later"),
         ([OFFICE], "pi", OFFICE, True, None),
         ([OFFICE], "pi", OFFICE, False, "displaces-share"),
@@ -70,7 +71,7 @@ def test_the_member_with_the_same_addresses_is_named(
 
 
 def displacing(daemon: CannedDaemon) -> None:
-    answer(daemon, True, row("b", "rome"))
+    answer(daemon, True, row("b", "rome") | {"network": "192.168.0.0/16"})
 
     def share(_: object) -> dict[str, object]:
         daemon.answers["shares"]["shares"].append(row("a", "paris"))
@@ -82,7 +83,7 @@ def displacing(daemon: CannedDaemon) -> None:
 def test_a_script_is_warned_and_goes_on(daemon: CannedDaemon) -> None:
     displacing(daemon)
     result = run(daemon, "share", OFFICE)
-    assert (result.exit_code, f"warning: this takes {OFFICE} from x" in result.stderr) == (0, True)
+    assert (result.exit_code, f"warning: this takes {OFFICE} out of 192.168.0.0/16" in result.stderr) == (0, True)
 
 
 @pytest.mark.slow

@@ -73,7 +73,7 @@ def test_a_chosen_range_stays_and_leads_to_the_site_with_the_lower_key() -> None
     shared = {one: allocate_mapped_subnets([oslo], {}), other: allocate_mapped_subnets([bern], {chosen: oslo.location})}
     assert shared == {one: (oslo,), other: (bern,)}
     assert read_annex(annex_body([oslo])) == (oslo,)
-    assert choose_routers(MESH, own, shared, lambda node: True, {}) == {chosen: one, wide: other}
+    assert choose_routers(MESH, own, shared, {wide: "bern"}, lambda node: True, {}) == {chosen: one, wide: other}
     assert allocate_mapped_subnets([replace(oslo, mapped_subnet=0)], mapped_subnet_holders(shared)) == (
         replace(oslo, mapped_subnet=0),
     )
@@ -107,10 +107,10 @@ def test_two_sites_are_reached_at_once_and_nodes_replace_each_other() -> None:
     dead: set[NodeKey] = set()
 
     def chosen(before: dict[IPv4Network, NodeKey], seen_by: NodeKey = own) -> dict[IPv4Network, NodeKey]:
-        return choose_routers(MESH, seen_by, shared, lambda node: node not in dead, before)
+        return choose_routers(MESH, seen_by, shared, {HOME: "bern"}, lambda node: node not in dead, before)
 
     first = chosen({})
-    assert first == {ranges[0]: one, ranges[1]: other, HOME: other}, "bern comes first in the alphabet"
+    assert first == {ranges[0]: one, ranges[1]: other, HOME: other}
     dead.add(one)
     second = chosen(first)
     assert second[ranges[0]] == two

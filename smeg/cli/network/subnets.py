@@ -1,7 +1,7 @@
 """Implements `smeg-cli share`, `unshare` and `shares`, which manage subnet routers.
 
 In responses, `range` is the mapped subnet (1:1 NAT), and `withheld` are subnets that are configured but not advertised.
-A *site* names the location of a shared subnet. If sites have equal subnets, the name that sorts first has priority.
+A *site* names the location of a shared subnet. If sites have equal subnets, the one that shared it first has priority.
 """
 
 from __future__ import annotations

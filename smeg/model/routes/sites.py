@@ -17,7 +17,7 @@ from smeg.model.settings.dns_records import SubnetHost
 class Sites(Struct, frozen=True):
     mapped_subnets: Mapping[Location, IPv4Network]
     first_sites: Mapping[IPv4Network, str]
-    """For each subnet, the alphabetically first site that shares it. Its real addresses lead there."""
+    """For each subnet, the site to which its real addresses lead (`site_order.py`)."""
 
     def mapped_address(self, host: SubnetHost) -> IPv4Address | None:
         """The address of a host in the mapped subnet of its site. None if there is no such subnet."""

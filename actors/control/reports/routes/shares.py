@@ -8,7 +8,7 @@ now. `translated` means source NAT, and `declined` that this node's import filte
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from ipaddress import IPv6Network
+from ipaddress import IPv4Network, IPv6Network
 
 from actors.control.reports.routes.service_addresses import service_reports
 from actors.control.reports.routes.withheld_offers import last_resort_reasons, withheld_routes
@@ -18,12 +18,14 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing import ipv4
 from smeg.model.host_setup.kernel_routing import Network
+from smeg.model.membership.member_versions import require_upgraded
 from smeg.model.routes.advertised_routes import may_advertise
 from smeg.model.routes.advertisement_labels import originated_networks
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import read_network
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share, may_ask_for_ipv4
+from smeg.model.routes.site_order import would_defy_name_order
 
 
 def share_list(
@@ -44,6 +46,16 @@ def share_list(
             withheld.append({"network": network, **view.advertiser(route.node, own), "reason": route.reason})
     services = [report.row() for report in service_reports(views, own)]
     return {"shares": rows, "withheld": withheld, "meshes": meshes, "service_addresses": services}
+
+
+def require_agreement_on_first_site(view: MeshView, own: NodeKey, policy: RoutePolicy, text: str, site: str) -> None:
+    """Members with 1.9.0 route a subnet to the site whose name sorts first. Raises `LocalError`."""
+    network = read_network(text)
+    if not isinstance(network, IPv4Network) or not policy.of(view.id, view.name).exports.permits(network):
+        return
+    if would_defy_name_order(own, (site, network), view.facts.router_ranks):
+        feature = f"a later site for {network} whose name sorts before that of the first site"
+        require_upgraded(view.table.values(), lambda key: key not in view.pruned, view.name, feature)
 
 
 def _mesh_row(view: MeshView, own: NodeKey, policy: RoutePolicy, wanted: list[Network]) -> MeshOfShare:
@@ -78,6 +90,7 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
             **view.advertiser(key, own),
             "range": str(mapped or ""),
             "site": ipv4_share.site if ipv4_share is not None else "",
+            "first_site": facts.sites.first_sites[ipv4_share.network] if ipv4_share is not None else "",
             "translated": ipv4_share is not None and ipv4_share.translated,
             "used": (network, key) in used or (mapped, key) in used,
             "both_ways": both_ways,

@@ -1,0 +1,57 @@
+"""The first site of a subnet in whole daemons, also beside members with 1.9.0."""
+
+from ipaddress import IPv4Network
+
+import pytest
+
+from actors.control.reports.routes.shares import require_agreement_on_first_site
+from smeg.errors import LocalError
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.shares import Share
+from tests.access.company import Company
+
+pytestmark = pytest.mark.slow
+
+LAN = "192.168.1.0/24"
+GOSSIP_OF_1_9 = 12
+
+
+def share(host, site):
+    host.kill()
+    host.start(routes=RoutePolicy(shares=(Share(IPv4Network(LAN), site),)))
+    host.world.run(30)
+
+
+def first_site(host):
+    return host.view.facts.sites.first_sites[IPv4Network(LAN)]
+
+
+@pytest.fixture
+def world():
+    world = Company(3)
+    for router in world.hosts[1:]:
+        world.hire(router, "--prefix", LAN)
+    share(world.hosts[1], "office")
+    return world
+
+
+def test_a_later_site_that_is_configured_while_its_router_is_off_stays_behind(world):
+    laptop, _, cottage = world.hosts
+    share(cottage, "cottage")
+    assert first_site(laptop) == "office"
+
+
+def test_a_member_with_1_9_prevents_only_a_site_that_it_would_prefer(world):
+    laptop, _, cottage = world.hosts
+
+    def ask(site):
+        require_agreement_on_first_site(cottage.view, cottage.key, RoutePolicy(), LAN, site)
+
+    ask("cottage")
+    laptop.kill()
+    laptop.start(protocol=GOSSIP_OF_1_9)
+    world.run(20)
+    ask("office")
+    ask("works")
+    with pytest.raises(LocalError, match=r"needs version 2\.0"):
+        ask("cottage")
