@@ -45,7 +45,7 @@ def test_a_laptop_that_returns_as_a_guest_learns_how_to_get_its_name():
     assert "because this node is temporary" in notes(new, "name-shared")
     assert f"smeg-cli forget demo {old.id[:12]}" in notes(new, "name-shared")
     assert remedy in notes(admin, "name-conflict")
-    assert admin.refuses("why", "laptop")["code"] == "ambiguous-node"
+    assert admin.dashboard.why("laptop", 0)["destination"] == str(admin.view.table[old.key].address)
     admin.do("evict", node=old.id)
     world.run(5)
     assert holders(admin, "laptop") == (new.key,)
