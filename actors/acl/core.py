@@ -111,6 +111,10 @@ class _Mesh(Struct):
     """None until the interface is ready."""
     former_interface: str = ""
     """During a key rotation, the second interface with the old key. The rules apply to its packets, too."""
+    requested_former: str = ""
+    """The `former_interface` of the last `FilterWanted` with rules."""
+    filtered_former: str = ""
+    """The `former_interface` of the last loaded rules, or of rules that need no table."""
     has_tunnels: bool = False
     allowed_guests: frozenset[IPv6Address] | None = None
     """The guests of the last loaded table."""
@@ -179,7 +183,7 @@ class _Mesh(Struct):
     def allowed_tunnels(self) -> list[Message]:
         if self.interface is None:
             return []
-        return [m.TunnelsAllowed(self.id, self.interface, self.has_tunnels, self.allowed_guests)]
+        return [m.TunnelsAllowed(self.id, self.interface, self.has_tunnels, self.allowed_guests, self.filtered_former)]
 
     def expect_reply(self, now: float) -> None:
         if self.overdue_at is None:
@@ -308,6 +312,7 @@ class Rules(Scheduled):
         number = next(self._sequence_numbers)
         mesh.last_sent = inputs, guests, rules.lists_addresses, mesh.needs_nftables
         mesh.loading = (number, now)
+        mesh.requested_former = former
         mesh.expect_reply(now)
         yield m.FilterWanted(mesh.id, interface, wanted, number, version, former, guests, rules.lists_addresses)
 
@@ -318,6 +323,8 @@ class Rules(Scheduled):
                 if mesh.paused_until:  # Unless new rules have cancelled the pause, it covers the time of loading, too.
                     mesh.paused_until = now + min(PAUSE_AFTER_UPDATE * (now - requested_at), MAX_PAUSE)
                 mesh.loading = None
+                if not loaded.error:
+                    mesh.filtered_former = mesh.requested_former
         mesh.overdue_at = None if mesh.loading is None else now + LOAD_SECONDS
 
         is_interim = loaded.number == 0  # The deny-all table of `_set_interface` has no sequence number.
@@ -348,6 +355,8 @@ class Rules(Scheduled):
 
     def _on_failed(self, mesh: _Mesh, failure: _Enforcement, now: float) -> list[Message]:
         mesh.has_tunnels = mesh.may_have_tunnels(failure)
+        if not mesh.may_need_filter or not mesh.needs_nftables:
+            mesh.filtered_former = mesh.former_interface
         if not mesh.has_tunnels:
             failure = failure._replace(fallback=FallbackPolicy.NO_TUNNELS)
         self._set_enforced(mesh, failure, now)

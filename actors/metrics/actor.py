@@ -13,11 +13,12 @@ from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
 from smeg import messages as m
+from smeg.documents.addresses import overlay_prefix
 from smeg.errors import LocalError, Problem
 from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
-RETRY_INTERVAL = 5.0
+RETRY_INTERVAL = 1.0
 """Seconds between two attempts to bind. A mesh address exists only while its interface does."""
 PAGE_TIMEOUT = 5.0
 """Seconds after which a request is answered without a page."""
@@ -36,6 +37,8 @@ class MetricsActor(Actor):
         """Set while the Control actor renders a page."""
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
+        if isinstance(message, m.MeshStarted):
+            self._follow_address(message, now)
         if self._server is None:
             return []
         match message:
@@ -64,6 +67,18 @@ class MetricsActor(Actor):
     def close(self) -> None:
         if self._server is not None:
             self._server.close()
+
+    def _follow_address(self, started: m.MeshStarted, now: float) -> None:
+        """An address in a mesh stands for this node's present one there, which `rotate-key` changes."""
+        address, port = self._bind
+        present = IPv6Address(started.address)
+        if address == present or address not in overlay_prefix(started.mesh):
+            return
+        self.address.watch(())
+        self.close()
+        self._server = self._page_deadline = None
+        self._bind = (present, port)
+        self._open_at = now
 
     def _open(self, now: float) -> Iterable[Message]:
         try:

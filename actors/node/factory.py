@@ -96,7 +96,8 @@ class ActorFactory:
     ) -> WireGuardDeviceActor:
         """`ports` are the UDP ports to try in turn."""
         environment = self.environment
-        spec = InterfaceSpec(stored.interface, stored.wireguard, stored.listen_port, self.config.mtu)
+        replaced_key = stored.former.public if stored.former is not None else None
+        spec = InterfaceSpec(stored.interface, stored.wireguard, stored.listen_port, self.config.mtu, replaced_key)
         settings = InterfaceSettings(
             ports=ports,
             configured=self.interface_configured(stored),

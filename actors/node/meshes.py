@@ -29,7 +29,7 @@ from smeg.model.addressing.ipv4 import derived_network
 from smeg.model.membership.startup import Keys
 from smeg.model.storage.damage import StateDamage
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
-from smeg.model.tunnels.interface_names import interface_name
+from smeg.model.tunnels.interface_names import former_interface_name, interface_name
 from smeg.problems.members import ADMIN_KEYS_LEFT_BEHIND
 from smeg.util.core import Message
 from smeg.util.dns_labels import label_or_text
@@ -213,12 +213,15 @@ class Meshes(dict[str, MeshEntry]):
 
         taken = {other.stored.interface for other in self.values() if other is not entry}
         if stored.interface in taken:
-            # A key rotation has named the interface without knowing the other meshes, or one of them was added while
-            # this mesh was damaged.
+            # Another mesh was added while this one was damaged.
             if stored.former is not None:
                 taken.add(stored.former.interface)
             name = interface_name(stored.name, stored.id, taken)
             stored = replace(stored, interface=name)
+        if stored.former is not None and stored.former.interface in taken:
+            # A key rotation names this interface without knowing the other meshes.
+            name = former_interface_name(stored.name, stored.id, {*taken, stored.interface})
+            stored = replace(stored, former=replace(stored.former, interface=name))
 
         entry.stored = stored
         if entry.progress is not MeshProgress.STARTED:

@@ -184,7 +184,9 @@ class InterfaceController:
         interface = self._interface
         try:
             backend, state = interface.open()
+            state = self._former_interface.take_tunnels(interface, state)
         except LocalError as error:
+            interface.detach()
             self._reopen_at = now + RETRY_AFTER
             self._failure = error.problem
             return [m.InterfaceFailed(self._mesh, error.problem)]
@@ -241,7 +243,7 @@ class InterfaceController:
         key_is_published = state.public_key == interface.public_key
         if not key_is_published:
             # Get the interface ready with its new key, because members will send packets as soon as they know it.
-            state = state_for_other_key(state, self._mesh, interface.public_key, state.listen_port, is_preferred=False)
+            state = state_for_other_key(state, self._mesh, interface.public_key, state.listen_port)
         has_new_relays = self._monitor.handshakes.change_relays(relays_before, state.peers, now)
         try:
             operations, added = interface.apply(state)
@@ -250,7 +252,8 @@ class InterfaceController:
         self._failure = None
         self.is_set_up = self._waits.has_routes
         if key_is_published:
-            self._former_interface.mirror(planner.reported_state(), planner.view, now)
+            former = self._former_interface
+            former.mirror(planner.reported_state(), planner.view, now, planner.gate.allows_former(former.name))
         self._monitor.plan_applied(added, now)
         if has_new_relays:
             self._monitor.relays_changed(relays_before, now)

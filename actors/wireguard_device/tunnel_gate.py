@@ -29,6 +29,8 @@ class TunnelGate:
         self.awaits_firewall = awaits_firewall
         """Whether it is still unknown if the interface may have tunnels."""
         self.is_open = not awaits_firewall
+        self._has_firewall = awaits_firewall
+        self._former_interface = ""
         self.guests: frozenset[IPv6Address] = frozenset()
         self._allowed_guests: frozenset[IPv6Address] | None = None
         """None until this daemon has loaded a table."""
@@ -44,13 +46,21 @@ class TunnelGate:
 
     def allow(self, allowed: m.TunnelsAllowed) -> bool:
         """Returns whether this may change the plan."""
-        before = self.is_open, self._allowed_guests or frozenset(), bool(self._adopted)
+        before = self._effect()
         self.awaits_firewall = False
         self.is_open = allowed.has_tunnels
+        self._former_interface = allowed.former_interface
         if allowed.guests is not None:
             self._allowed_guests = allowed.guests
             self._adopted = {}
-        return before != (self.is_open, self._allowed_guests or frozenset(), bool(self._adopted))
+        return before != self._effect()
+
+    def _effect(self) -> tuple[object, ...]:
+        return self.is_open, self._allowed_guests or frozenset(), bool(self._adopted), self._former_interface
+
+    def allows_former(self, interface: str) -> bool:
+        """Whether the interface with this node's former key may get tunnels."""
+        return not self._has_firewall or interface == self._former_interface
 
     def restrict(self, peers: _Peers, view: View) -> _Peers:
         """The peers that the interface may have."""

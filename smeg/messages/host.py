@@ -85,6 +85,8 @@ class TunnelsAllowed(Struct, frozen=True):
     """False if it may have none at all."""
     guests: frozenset[IPv6Address] | None = None
     """The only guests who may have one. None until this daemon has loaded the mesh's rules."""
+    former_interface: str = ""
+    """The interface with the key from before a key rotation, once the filtering covers it too."""
 
 
 class ConfinementWanted(Struct, frozen=True):

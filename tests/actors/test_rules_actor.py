@@ -14,6 +14,8 @@ from smeg.acl.nft_table import open_filter
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import wireguard_text
 from smeg.model.membership.members import Members
+from smeg.model.settings.enforced_rules import FallbackPolicy
+from smeg.util.replacing import replace
 from tests.helpers.builders import MadeMesh
 from tests.helpers.mesh_facts import facts_changed
 from tests.mesh.admins_world import MESH, AdminsWorld
@@ -34,6 +36,27 @@ def test_a_new_interface_is_closed_until_the_node_knows_whether_the_mesh_has_rul
         "the documents are still loading"
     )
     assert filters_after(facts_changed(HOME.id, Members())) == [open_filter("smeg-home", "")]
+
+
+def test_the_interface_of_a_former_key_is_allowed_once_a_table_with_it_has_loaded() -> None:
+    actor = RulesActor(VirtualRuntime(1).host("host"), HOME.founder("own").key)
+
+    def after(*messages: object) -> list[object]:
+        return [sent for each in messages for sent in (*actor.handle(each, 0.0), *actor.settle(0.0))]
+
+    def last_table(sent: list[object]) -> m.FilterWanted:
+        return [each for each in sent if isinstance(each, m.FilterWanted)][-1]
+
+    def allowed_by(table: m.FilterWanted) -> list[str]:
+        sent = after(m.FilterLoaded(HOME.id, table.number, table.version, None, FallbackPolicy.OPEN))
+        return [each.former_interface for each in sent if isinstance(each, m.TunnelsAllowed)]
+
+    ready = m.InterfaceReady(HOME.id, "smeg-home", "kernel", 51820)
+    started = m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home")
+    before = last_table(after(ready, started, facts_changed(HOME.id, Members())))
+    during = last_table(after(replace(ready, former_interface="smeg-home-abc")))
+    assert allowed_by(before) == [""]
+    assert allowed_by(during) == ["smeg-home-abc"]
 
 
 @pytest.mark.slow

@@ -10,18 +10,24 @@ from smeg.cli.membership import rotate_key
 from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 
+PARIS = {"id": "p" * 32, "name": "paris", "address": "fd00::3", "port": 51820}
 
-@pytest.mark.parametrize(("role", "opens"), [("peer", True), ("client", False)])
-def test_only_a_peer_has_to_open_the_port_of_another_key(daemon: CannedDaemon, role: str, opens: bool) -> None:
-    mesh = {"id": "p" * 32, "name": "paris", "address": "fd00::3", "interface": "smeg-paris-ppp", "port": 51821}
+
+@pytest.mark.parametrize(
+    ("role", "port", "notes"),
+    [("peer", 51820, ["UDP port 51920"]), ("peer", 51821, ["51821 now: open that port"]), ("client", 51821, [])],
+)
+def test_a_peer_is_told_which_port_is_new(daemon: CannedDaemon, role: str, port: int, notes: list[str]) -> None:
+    ports = iter([51820])
+    mesh = {**PARIS, "interface": "smeg-paris", "role": role}
     daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2", "overlap": 60}
-    daemon.answers["list-meshes"] = {"meshes": [{**mesh, "role": role}]}
+    daemon.answers["list-meshes"] = lambda _: {"meshes": [{**mesh, "port": next(ports, port)}]}
     daemon.answers["members"] = {"members": []}
-    notes = run(daemon, "rotate-key", "paris", "--overlap", "0s").stderr
+    said = run(daemon, "rotate-key", "paris", "--overlap", "0s").stderr
     assert [each.arguments["overlap"] for each in daemon.asked if each.name == "rotate-key"] == [0]
-    assert "the new interface is smeg-paris-ppp" in notes
-    assert ("51821" in notes) is opens
-    assert "make a new one with `smeg-cli backup FILE`" in notes
+    assert said.count("UDP port") == len(notes)
+    assert all(note in said for note in notes)
+    assert "make a new one with `smeg-cli backup FILE`" in said
 
 
 @pytest.mark.parametrize(("before", "silent"), [("pruned", []), ("daemon-down", []), ("alive", ["lyon"])])
@@ -37,7 +43,7 @@ def test_a_member_that_is_offline_is_not_waited_for(
         return {"members": [{"name": "lyon", "state": next(afterwards, "pruned") if is_rotated else before}]}
 
     daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2"}
-    daemon.answers["list-meshes"] = {"meshes": [{"id": "p" * 32, "name": "paris", "address": "fd00::3"}]}
+    daemon.answers["list-meshes"] = {"meshes": [PARIS]}
     daemon.answers["members"] = members
     done = run(daemon, "--json", "rotate-key", "paris", "--timeout", "2s")
     assert json.loads(done.stdout)["silent"] == silent
@@ -61,7 +67,7 @@ def test_an_old_key_has_ended_once_an_admin_has_signed_that(daemon: CannedDaemon
 @pytest.mark.parametrize("typed", ["paris", "par", "Paris", "ppp"])
 def test_the_new_address_is_noticed_however_the_mesh_was_named(daemon: CannedDaemon, typed: str) -> None:
     daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2"}
-    daemon.answers["list-meshes"] = {"meshes": [{"id": "p" * 32, "name": "paris", "address": "fd00::3"}]}
+    daemon.answers["list-meshes"] = {"meshes": [PARIS]}
     daemon.answers["members"] = {"members": []}
     done = run(daemon, "rotate-key", typed, "--timeout", "1s")
     assert done.exit_code == 0, done.stderr
@@ -70,7 +76,7 @@ def test_the_new_address_is_noticed_however_the_mesh_was_named(daemon: CannedDae
 def test_members_with_the_same_name_are_all_pinged(daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("smeg.client.overlay.ping_once", lambda address, *_: 0.01 if address == "fd00::8" else None)
     daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2"}
-    daemon.answers["list-meshes"] = {"meshes": [{"id": "p" * 32, "name": "paris", "address": "fd00::3"}]}
+    daemon.answers["list-meshes"] = {"meshes": [PARIS]}
     daemon.answers["members"] = {"members": [{"name": "pi", "address": f"fd00::{n}", "state": "alive"} for n in (7, 8)]}
     result = json.loads(run(daemon, "--json", "rotate-key", "paris", "--timeout", "500ms").stdout)
     assert (result["reached"], result["silent"]) == (["pi"], ["pi"])

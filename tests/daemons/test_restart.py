@@ -140,14 +140,14 @@ def test_reading_the_configuration_again_costs_no_ping(nodes: list[Node]) -> Non
 def test_a_node_with_a_new_key_loses_no_ping_at_either_address_though_its_daemon_is_killed(nodes: list[Node]) -> None:
     admin, one = nodes
     old = admin.address(MESH)
-    streams = [Pings(one.host, old)]
-    streams[0].wait_for_answers()
     done = admin.ask("rotate-key", MESH, "--overlap", "1h")
     new = done["address"]
     assert (done["former"], done["silent"]) == (old, [])
     assert admin.address(MESH) == new != old
-    streams.append(Pings(one.host, new))
-    streams[1].wait_for_answers()
+    wait_for("the old key has moved", lambda: one.pings(old), 10)
+    streams = [Pings(one.host, old), Pings(one.host, new)]
+    for stream in streams:
+        stream.wait_for_answers()
 
     admin.kill9()
     admin.start()

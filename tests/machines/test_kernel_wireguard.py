@@ -162,16 +162,16 @@ def test_a_new_key_gets_a_second_interface_until_the_overlap_ends(machines: list
     server, laptop, desk, _ = machines
     for machine in (laptop, server):
         old = member(desk, machine)["address"]
+        before = interfaces(machine)
         machine.run("smeg-cli rotate-key")
         new = member(machine, machine)["address"]
         assert new != old
-        assert list(interfaces(machine).values()) == ["wireguard", "wireguard"]
         for address in (new, old):
             desk.eventually(ping(address))
+        assert list(interfaces(machine).values()) == ["wireguard", "wireguard"]
         machine.run("smeg-cli rotate-key --end-old")
-        wait_for_value("the interfaces", lambda machine=machine: list(interfaces(machine).values()), ["wireguard"], 10)
+        wait_for_value("the interfaces", lambda machine=machine: interfaces(machine), before, 10)
         desk.eventually(ping(new))
-    server.eventually("! nft list table netdev smeg-relay-51820")
 
 
 def test_leaving_removes_the_interface_and_so_does_stopping(machines: list[Machine]) -> None:

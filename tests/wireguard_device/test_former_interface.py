@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from ipaddress import IPv6Network
+
 from actors.wireguard_device.former_interface import FormerInterface
 from actors.wireguard_device.interface import RETRY_AFTER
 from scenarios.simulated.fakes import LiteralUnderlay
@@ -10,7 +12,7 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError
 from smeg.model.membership.key_rotation import PreviousKey
 from smeg.model.membership.members import Members
-from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState
+from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState, WgPeer
 from smeg.paths.view import View
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
@@ -53,6 +55,16 @@ def test_a_failed_setup_is_shown_until_a_retry_works() -> None:
     host.failure = ""
     host.former.act(Schedule(RETRY_AFTER))
     assert (host.former.problems, len(host.device.read().addresses)) == ((), 1)
+
+
+def test_there_are_no_tunnels_until_the_access_rules_cover_the_interface() -> None:
+    host = Host("")
+    peer = WgPeer(b"p" * 32, (IPv6Network("fd00::1/128"),))
+    present = replace(PRESENT, peers={peer.public_key: peer})
+    host.former.mirror(present, DURING_ROTATION, 0.0, is_filtered=False)
+    assert not host.device.read().peers
+    host.former.mirror(present, DURING_ROTATION, 0.1, is_filtered=True)
+    assert list(host.device.read().peers) == [peer.public_key]
 
 
 def test_a_failed_removal_is_shown_until_a_retry_works() -> None:

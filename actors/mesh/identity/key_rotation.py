@@ -2,7 +2,8 @@
 
 The node generates a key (`planned`) and gossips a certificate request in an annex. An admin's daemon signs the
 certificate. When `own_certificate.py` finds it, the node saves it with both keys and restarts the mesh's actors from
-the disk, so a crash is harmless. For a while (the *overlap*) both keys are valid, each on its own interface.
+the disk, so a crash is harmless. For a while (the *overlap*) both keys are valid. The new key takes over the
+interface and its UDP port, to which the host's firewall and services refer. The old key moves to a second interface.
 
 If the old key (`former`) was stolen, the user can end the overlap early, by a certificate that omits that key.
 
@@ -22,9 +23,9 @@ from smeg.documents.keys import Secret, new_secret, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.errors import LocalError, Problem
 from smeg.model.devices.device_list import still_valid
-from smeg.model.membership.key_rotation import LABEL, KeyRequest, PlannedKey, PreviousKey
+from smeg.model.membership.key_rotation import LABEL, KeyRequest, PlannedKey, PreviousKey, former_key_port
 from smeg.model.storage.stored_mesh import StoredMesh
-from smeg.model.tunnels.interface_names import interface_name
+from smeg.model.tunnels.interface_names import former_interface_name
 from smeg.problems.members import WIREGUARD_KEY_LOST
 from smeg.util.core import Message
 from smeg.util.notation import short_duration
@@ -71,7 +72,7 @@ class KeyRotation(Behaviour):
 
     def _request(self, secret: Secret, overlap: int) -> bytes:
         proof = prove_keys(self._committer.stored.id, self._directory.own, secret, self._context.keys.curve)
-        return KeyRequest(x25519_public(secret), proof, self._listen_port, overlap).body()
+        return KeyRequest(x25519_public(secret), proof, former_key_port(self._listen_port), overlap).body()
 
     def _is_overlap_cut_short(self) -> bool:
         """Whether the user has ended the overlap early, but this node's certificate still lists the old key."""
@@ -180,16 +181,14 @@ class KeyRotation(Behaviour):
         """Save both keys and `admission`, the certificate chain for the new key. Then restart the mesh's actors."""
         stored = self._committer.stored
         assert stored.planned is not None
-        until = certified.former.until if certified.former is not None else self._wall()
-        changed = replace(
-            stored,
-            admission=admission,
-            wireguard=stored.planned.secret,
-            # If another mesh has this name, `Meshes.loaded` chooses a free one during the restart.
-            interface=interface_name(stored.name, stored.id, {stored.interface}),
-            planned=None,
-            former=PreviousKey(stored.wireguard, stored.interface, self._listen_port, until),
-        )
+        if certified.former is not None:
+            port, until = certified.former.port, certified.former.until
+        else:
+            port, until = former_key_port(self._listen_port), self._wall()
+        # If another mesh has this name, `Meshes.loaded` chooses a free one during the restart.
+        interface = former_interface_name(stored.name, stored.id, {stored.interface})
+        former = PreviousKey(stored.wireguard, interface, port, until)
+        changed = replace(stored, admission=admission, wireguard=stored.planned.secret, planned=None, former=former)
         return Change(files=changed, on_saved=lambda now: [m.MeshRekeyed(stored.id)])
 
     def act(self, schedule: Schedule) -> list[Message]:

@@ -212,7 +212,12 @@ class HostBackend(ABC):
         """Close the sockets to WireGuard, and forget the interface."""
 
 
+def own_keys(spec: InterfaceSpec) -> list[bytes]:
+    """The public keys that prove an existing interface to be this node's."""
+    return [key for key in (x25519_public(spec.private_key), spec.replaced_key) if key is not None]
+
+
 def check_key(spec: InterfaceSpec, public_key: bytes) -> None:
     """Raises `LocalError` with code `interface-taken` if an existing interface has another key than `spec`."""
-    if public_key not in (b"", x25519_public(spec.private_key)):
+    if public_key not in (b"", *own_keys(spec)):
         raise interface_taken(spec.name, "it has another WireGuard key")

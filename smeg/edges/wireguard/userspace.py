@@ -21,7 +21,7 @@ from smeg.documents.keys import x25519_public
 from smeg.edges.system.other_process import OtherProcess
 from smeg.edges.wireguard import uapi
 from smeg.edges.wireguard.errors import error_for_errno, interface_gone, interface_taken, port_in_use
-from smeg.edges.wireguard.host_backend import HostBackend, check_key
+from smeg.edges.wireguard.host_backend import HostBackend, check_key, own_keys
 from smeg.edges.wireguard.launching import launch, rerun_for_error
 from smeg.edges.wireguard.programs import STOP_SECONDS, TUN, choose_program
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
@@ -89,7 +89,7 @@ class UserspaceBackend(HostBackend):
         device = self._read_unless_hung(socket)
         if device is not None:
             check_key(spec, device.public_key)
-        elif not any(is_address_of(each.ip, x25519_public(spec.private_key)) for each in ip.addresses(link.index)):
+        elif not any(is_address_of(each.ip, key) for each in ip.addresses(link.index) for key in own_keys(spec)):
             message = f"{spec.name} lacks this node's address, and its WireGuard process {pid} does not answer"
             raise INTERFACE_TAKEN.error(message, "hung", pid=str(pid))
         # Recheck the PID: if the process exited before `find`, the PID may have been reused.

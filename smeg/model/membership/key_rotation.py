@@ -16,6 +16,15 @@ from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, x25519_p
 from smeg.documents.records import CertifiedNode
 
 LABEL = "new-key"
+_FORMER_PORT_OFFSET = 100
+"""More than the range of ports from which a node's meshes take theirs."""
+_MAX_PORT = 65535
+
+
+def former_key_port(port: int) -> int:
+    """The UDP port to which the old key moves. The new key keeps `port`, which firewalls and routers know."""
+    above = port + _FORMER_PORT_OFFSET
+    return above if above <= _MAX_PORT else port - _FORMER_PORT_OFFSET
 
 
 class PlannedKey(Struct, frozen=True):
@@ -27,7 +36,7 @@ class PlannedKey(Struct, frozen=True):
 
 
 class PreviousKey(Struct, frozen=True):
-    """This node's replaced private key, and the interface that still uses it. `FormerKey` certifies the public key."""
+    """This node's replaced private key, and the interface to which it moves. `FormerKey` certifies the public key."""
 
     secret: Secret
     interface: str
@@ -46,7 +55,7 @@ class KeyRequest(Struct, frozen=True):
     proof: bytes
     """The proof that the node holds the new key, as in a certificate."""
     port: int
-    """The UDP port of the interface with the present key."""
+    """The UDP port at which the present key listens during the overlap."""
     overlap: int
     """Seconds for which the present key stays valid."""
 
@@ -74,7 +83,7 @@ class _RequestFields(Struct):
 def read_request(fields: _RequestFields) -> KeyRequest | None:
     request = KeyRequest(from_base64(fields.wireguard), from_base64(fields.proof), fields.port, fields.overlap)
     is_valid_key = len(request.wireguard) == KEY_BYTES and any(request.wireguard)
-    is_in_bounds = 0 <= request.port <= 65535 and 0 <= request.overlap <= MAX_OVERLAP
+    is_in_bounds = 0 <= request.port <= _MAX_PORT and 0 <= request.overlap <= MAX_OVERLAP
     if is_valid_key and is_in_bounds and len(request.proof) == PROOF_BYTES:
         return request
     return None

@@ -177,6 +177,8 @@ class InterfaceSpec(Struct, frozen=True):
     private_key: Secret
     listen_port: int
     mtu: int
+    replaced_key: bytes | None = None
+    """The public key from before a key rotation. An interface that still has it is adopted, and gets the new key."""
 
 
 @runtime_checkable

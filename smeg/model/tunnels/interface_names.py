@@ -19,3 +19,8 @@ def interface_name(name: str, mesh: str, taken: Collection[str]) -> str:
         if shortened not in taken:
             return shortened
     return f"{PREFIX}{mesh[:room]}"
+
+
+def former_interface_name(name: str, mesh: str, taken: Collection[str]) -> str:
+    """The name for the old key of a key rotation. It is never `smeg-NAME`, which another mesh may have."""
+    return interface_name(name, mesh, {PREFIX + name, *taken})

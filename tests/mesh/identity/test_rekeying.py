@@ -116,10 +116,12 @@ def test_both_addresses_work_until_the_overlap_is_over_and_nothing_else_changes(
     host.ask("put-alias", mesh="demo", alias="web")
     agreed(world, lambda row: row["alias"] == "web", host.name)
     before = kept(rows(other)[host.name])
+    port = host.interfaces["smeg-demo"].listen_port
     old, new = rotate(world, host)
     assert kept(rows(other)[host.name]) == before
     assert world.run(10.0, lambda: own_addresses(host) == {old, new})
     assert world.run(10.0, lambda: {old, new} <= reached(other).keys())
+    assert place_of(host, new) == ("smeg-demo", port)
     assert rows(other)[host.name]["former_address"] == old
     history = other.ask("history", mesh="demo")["entries"]
     changes = [row["detail"] for row in history if (row["what"], row["name"]) == ("changed", host.name)]
@@ -131,9 +133,15 @@ def test_both_addresses_work_until_the_overlap_is_over_and_nothing_else_changes(
     assert world.run(90.0, lambda: old not in reached(other) and new in reached(other))
     assert "former_address" not in rows(other)[host.name]
     assert world.run(300.0, lambda: host.disk.load_mesh(mesh_id(host)).former is None)
-    # The key is replaced once more. The new interface has the name of the first one again.
-    rotate(world, host)
-    assert world.run(10.0, lambda: len(own_addresses(host)) == 2)
+    _, third = rotate(world, host)
+    assert world.run(10.0, lambda: own_addresses(host) == {new, third})
+    assert place_of(host, third) == ("smeg-demo", port)
+
+
+def place_of(host: Host, address: str) -> tuple[str, int]:
+    """The interface that has this address, and its port."""
+    places = {str(each.ip): (name, one.listen_port) for name, one in host.interfaces.items() for each in one.addresses}
+    return places[address]
 
 
 def mesh_id(host: Host) -> str:
@@ -264,7 +272,7 @@ def test_a_key_that_nobody_signs_now_is_signed_later() -> None:
     agreed(world, lambda row: row["address"] == answer["address"], host.name)
 
 
-def test_the_new_key_does_not_take_the_interface_of_another_mesh_with_the_same_name() -> None:
+def test_neither_key_takes_the_interface_of_another_mesh_with_the_same_name() -> None:
     world = Machines(11, 2)
     world.start()
     host, admin = world.hosts
@@ -273,6 +281,7 @@ def test_the_new_key_does_not_take_the_interface_of_another_mesh_with_the_same_n
     host.ask("join-mesh", token=admin.ask("invite", mesh="demo")["token"])
     world.run(5.0)
     before = own_addresses(host)
+    interface = host.disk.load_mesh(mesh_id(admin)).interface
     new = host.ask("rotate-key", mesh=mesh_id(admin))["address"]
     assert world.run(30.0, lambda: own_addresses(host) == {*before, new})
-    assert world.run(5.0, lambda: host.disk.load_mesh(mesh_id(admin)).interface != "smeg-demo")
+    assert place_of(host, new)[0] == interface != "smeg-demo"
