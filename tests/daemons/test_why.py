@@ -136,5 +136,5 @@ def test_a_share_on_the_wrong_machine_names_the_right_one(home: Home) -> None:
     wait_for("the laptop may share", may_share, 20)
     with changed(home.laptop, "route add default dev other metric 9"):
         warnings = home.laptop.ask("share", OFFICE)["warnings"]
-    assert [each["code"] for each in warnings] == ["only-default-route", "displaces-share"]
-    assert "from server" in warnings[1]["message"]
+    assert [each["code"] for each in warnings] == ["only-default-route", "site-comes-later"]
+    assert "keeps leading to server" in warnings[1]["message"]
