@@ -94,6 +94,10 @@ def test_a_node_without_an_address_wastes_no_invitation_on_a_code(daemon: Canned
     assert "invite" not in [command.name for command in daemon.asked]
 
 
+def last_join(daemon: CannedDaemon) -> object:
+    return [command.arguments for command in daemon.asked if command.name == "join-mesh"][-1]
+
+
 def test_joining_takes_the_token_from_a_file_or_from_standard_input(daemon: CannedDaemon, tmp_path: Path) -> None:
     daemon.answers |= JOINS
     broken = f"  {TOKEN[:50]}\r\n{TOKEN[50:]}\n"
@@ -101,7 +105,7 @@ def test_joining_takes_the_token_from_a_file_or_from_standard_input(daemon: Cann
     for result in (run(daemon, "join-mesh", str(tmp_path / "token")), run(daemon, "join-mesh", "-", stdin=broken)):
         assert result.exit_code == 0
         assert "paris" in result.stdout
-        assert daemon.last() == {"token": TOKEN}
+        assert last_join(daemon) == {"token": TOKEN}
     assert [command.name for command in daemon.asked].count("join-mesh") == 2
 
 
@@ -109,7 +113,7 @@ def test_joining_takes_the_token_from_a_file_or_from_standard_input(daemon: Cann
 def test_a_token_as_an_argument_joins_with_a_warning_and_is_not_repeated(daemon: CannedDaemon, typed: str) -> None:
     daemon.answers |= JOINS
     result = run(daemon, "join-mesh", typed, "--json")
-    assert (result.exit_code, daemon.last()) == (0, {"token": TOKEN})
+    assert (result.exit_code, last_join(daemon)) == (0, {"token": TOKEN})
     assert "shell's history" in result.stderr
     assert TOKEN[6:26] not in result.output
 
@@ -180,7 +184,7 @@ def test_a_pasted_token_is_not_shown_and_nothing_is_left_for_the_shell(
             os.write(terminal, pasted.encode())
             out, err = joining.communicate(timeout=LONG)
         assert joining.returncode == 0, err
-        assert daemon.last() == {"token": token}
+        assert last_join(daemon) == {"token": token}
         assert not select.select([end], [], [], 0)[0]
         os.close(end)
         assert token[6:40] not in (out + err).decode() + read_terminal(terminal)
@@ -193,4 +197,4 @@ def test_a_token_file_may_have_any_encoding(daemon: CannedDaemon, tmp_path: Path
     daemon.answers |= JOINS
     (tmp_path / "token").write_bytes(f'{{"token": "{TOKEN}"}}\r\n'.encode(encoding))
     assert run(daemon, "join-mesh", str(tmp_path / "token")).exit_code == 0
-    assert daemon.last() == {"token": TOKEN}
+    assert last_join(daemon) == {"token": TOKEN}

@@ -23,12 +23,13 @@ from smeg.cli.membership.meshes import show_new_membership
 from smeg.cli.membership.token_cache import caching_token_on_failure, join_request_for, remove_cached_token
 from smeg.cli.output import local_time
 from smeg.cli.parameters import FileOrText
-from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.program import UNHEALTHY, report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.codes.short_codes import Code, is_code, parse_code
 from smeg.client.granting import hint_with_admins, name_for_command
 from smeg.client.joining import MAX_TOKEN
 from smeg.client.rules_wait import await_missing_nftables
+from smeg.client.taken_name import taken_name_notes
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import JOIN_MESH, OtherExpiry, OtherTags
 from smeg.commands.values import SHORT_ID_LENGTH
@@ -69,6 +70,8 @@ def join_mesh(settings: CliSettings, file: str | None) -> int:
         membership = settings.ask(JOIN_MESH(request))
     remove_cached_token(invitation)
     settings.show(membership, partial(show_new_membership, settings))
+    for note in taken_name_notes(settings.ask, membership["mesh"]["id"]):
+        report_with_hint("note", note)
     if problem := await_missing_nftables(settings.ask, membership["mesh"]["id"]):
         report("problem", problem.message)
         report("hint", problem.hint)
