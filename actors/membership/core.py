@@ -250,7 +250,7 @@ class Membership(Scheduled):
         # Any other message ends a state transfer from a sender that does not number its parts.
         self._transfer.end_unnumbered(message.curve)
         if kind is PayloadKind.DOCUMENTS:
-            return self._receive_documents(items, message.sender, now)
+            return self._receive_documents(message, items, now)
 
         if message.sender is None:
             raise RemoteError("not-a-member", "the node that asks for a repair is not a member")
@@ -262,9 +262,11 @@ class Membership(Scheduled):
         answer = self._repairs.answer(message.sender, self._is_peer(message.sender), kind, items, now)
         return self._send(message.sender, answer)
 
-    def _receive_documents(self, items: list[bytes], sender: NodeKey | None, now: float) -> list[Message]:
+    def _receive_documents(self, message: m.Received, items: list[bytes], now: float) -> list[Message]:
         """The sender need not be a member: documents are signed, and a joining node does not know the members yet."""
+        sender = message.sender
         changes = self.store.accept_documents(items, self._wall(), now)
+        self._note_own_record(message.curve, items)
         out = self._apply_side_effects(changes, sender, now)
         out += self._gossip(changes, sender, now)
         if changes.overused_invites and sender is not None:
@@ -287,6 +289,7 @@ class Membership(Scheduled):
         # Parts may arrive out of order. Retry the documents that came before their certificates, which may be here.
         buffered = transfer.pop_out_of_order(curve_key, part) if part is not None else []
         changes = self.store.accept_documents([*items, *buffered], self._wall(), now)
+        self._note_own_record(curve_key, [*items, *buffered])
         out += self._apply_side_effects(changes, message.sender, now)
 
         if part is not None:
@@ -295,6 +298,13 @@ class Membership(Scheduled):
             # Without numbered parts, the response to this request marks the end of the transfer.
             out += self._send_to_curve(curve_key, m.Channel.MEMBERSHIP, [pack(PayloadKind.ROOT_DIGEST, [EMPTY])])
         return out + self._announce_first_members(now)
+
+    def _note_own_record(self, curve_key: bytes, documents: list[bytes]) -> None:
+        """A restored node signs no record until a member has returned its newest one."""
+        record = self.store.replica.records.get(self._own)
+        returned = self._snapshots.returned_records
+        if record is not None and curve_key not in returned and record.raw in documents:
+            self._snapshots.returned_records = {**returned, curve_key: record}
 
     def _announce_first_members(self, now: float) -> list[Message]:
         """Announce the first other member at once. Until then this node considers itself alone, and would request the

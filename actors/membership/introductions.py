@@ -51,6 +51,8 @@ class IntroductionResponder:
 
         member = introduced_member(store, records, curve)
         if member is None:
+            if digest == EMPTY:
+                payloads += limits.answer(curve, lambda: newest_record_of_sender(store, documents, curve), now)
             return payloads
         if digest == EMPTY:
             payloads += self._full_state_for(member, now)
@@ -81,6 +83,21 @@ def current_records(store: DocumentStore, documents: Iterable[bytes]) -> list[Re
             if isinstance(record, Record) and store.replica.records.get(record.node) == record:
                 records.append(record)
     return records
+
+
+def newest_record_of_sender(store: DocumentStore, documents: list[bytes], curve: bytes) -> list[bytes]:
+    """The payloads with the sender's own newest record. If it was restored from a backup, it waits for that record,
+    even if it has left or was removed since."""
+    for raw in documents[-1:]:
+        with suppress(RemoteError):
+            presented = store.verifier.read(raw)
+            if not isinstance(presented, Record):
+                continue
+            certified = store.roster.certified(presented.node)
+            if certified is not None and certified.curve == curve:
+                newest = store.replica.records[presented.node]
+                return list(chunks(PayloadKind.DOCUMENTS, [*store.chain.ancestry([newest.credential]), newest.raw]))
+    return []
 
 
 def proof_of_removal(store: DocumentStore, records: Iterable[Record], curve: bytes, wall: int) -> list[bytes]:

@@ -7,7 +7,7 @@ removed it while offline). A *loss* describes documents that the database has lo
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from math import isfinite
 
 from actors.membership.awaited_guests import awaits_guest
@@ -22,7 +22,7 @@ from smeg.crdt.inventory import Inventory
 from smeg.crdt.range_digest import EMPTY
 from smeg.crdt.roster import Verdict
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Member
+from smeg.documents.records import Member, Record
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.settings_in_force import SettingsInForce
@@ -59,6 +59,7 @@ class SnapshotPublisher:
         """The offline ephemeral members. They are left out of the member table that other actors see."""
         self.is_collected = False
         """Whether this node is ephemeral and the mesh has garbage-collected it."""
+        self.returned_records: Mapping[bytes, Record] = {}
         self.lagging_digest: bytes | None = None
         """An earlier digest, announced while gossip for the clients is queued, so that they begin no anti-entropy."""
         self.replies: list[m.Reply | m.Published] = []
@@ -163,7 +164,7 @@ class SnapshotPublisher:
         # During the initial sync, a member may list the numbers (host parts) of the IPv4 addresses that are taken.
         has_taken_numbers = transfer.taken_host_numbers is not None
         sync_state = transfer.initial_sync, transfer.may_lack_removals, has_taken_numbers
-        inputs = roster.version, sync_state, self.hidden, self.is_collected, self._recovery.loss
+        inputs = roster.version, sync_state, self.hidden, self.is_collected, self._recovery.loss, self.returned_records
         if inputs == self._inputs_of_last_members:
             return self._last.members
         self._inputs_of_last_members = inputs
@@ -183,6 +184,7 @@ class SnapshotPublisher:
             roster.quarantined,
             own_verdict=own_verdict.value,
             gone=gone,
+            returned_records=self.returned_records,
             expired=roster.expired,
             forgotten=roster.forgotten,
             past_end=roster.past_end,

@@ -19,6 +19,7 @@ from actors.mesh.rejoining import join_again
 from smeg import messages as m
 from smeg.commands.catalogue import find
 from smeg.commands.devices import ASK_PEER
+from smeg.commands.members import ROTATE_KEY
 from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, TEST_PORTS
 from smeg.errors import LocalError
 from smeg.util.core import Message
@@ -75,6 +76,8 @@ class CommandQueue:
         if "documents" in command.requires and self._context.directory.is_catching_up:
             message = f"this node is still receiving the documents of {committer.stored.name}"
             raise LocalError("mesh-not-ready", message, "try again in a few seconds")
+        if command is ROTATE_KEY:
+            self._context.publisher.require_record()
         # These three commands talk to other members, and send their own replies.
         if command is ASK_PEER:
             behaviours.remote_devices.begin(request, now)

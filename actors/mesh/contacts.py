@@ -41,6 +41,10 @@ class StoredContacts(Behaviour):
         self._committer = context.committer  # Writes changes to disk. `stored` is the saved state.
         self._refresh_at: float | None = None
         self._refreshed_at = -MIN_REFRESH_INTERVAL
+        self._has_just_joined = False
+
+    def joined(self) -> None:
+        self._has_just_joined = True
 
     def report_code_endpoints(self) -> list[Message]:
         return [m.MembersFoundAt(self._committer.stored.id, self._code_endpoints())]
@@ -54,12 +58,31 @@ class StoredContacts(Behaviour):
             self._refresh_at = max(now + REFRESH_DELAY, self._refreshed_at + MIN_REFRESH_INTERVAL)
 
     def act(self, schedule: Schedule) -> list[Message]:
-        if self._committer.is_writing_files or not schedule.is_due(self._refresh_at):
+        if self._committer.is_writing_files:
+            return []
+        if self._has_just_joined and (moved := self._moved_inviter()) is not None:
+            return self.add(moved)
+        if not schedule.is_due(self._refresh_at):
             return []
         self._refresh_at = None
         self._refreshed_at = schedule.now
         contacts = self._directory.contacts(MAX_CONTACTS, self._code_endpoints())
         return self._save(contacts) if contacts and contacts != self._committer.stored.contacts else []
+
+    def _moved_inviter(self) -> Contact | None:
+        """The contact that has admitted this node, if its record lacks the token's address. A restored node's does."""
+        inviter = self._committer.stored.contacts[0]
+        holder = self._directory.members.holder(inviter.curve)
+        if holder is None:
+            return None
+        self._has_just_joined = False
+        record = self._directory.members[holder].record
+        if inviter.found is not None or not inviter.endpoints or not record.wireguard:
+            return None
+        host = inviter.endpoints[0].host
+        if any(each.host == host for each in record.gossip):
+            return None
+        return replace(inviter, found=Endpoint(host, record.wireguard[0].port))
 
     def _code_endpoints(self) -> dict[bytes, Endpoint]:
         return {each.curve: each.found for each in self._committer.stored.contacts if each.found is not None}

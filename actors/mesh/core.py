@@ -172,6 +172,7 @@ class Mesh(Scheduled):
     def act(self, schedule: Schedule) -> list[Message]:
         out = self._advance(schedule)
         if self._lifecycle.active:
+            self._recovery.record.release_if_answered(schedule.now)
             if self._recovery.copy_late_devices():
                 out += self._behaviours.devices.announce()
             for behaviour in self._behaviours.in_order:
@@ -188,6 +189,7 @@ class Mesh(Scheduled):
 
     def _publish(self, schedule: Schedule) -> list[Message]:
         out = self._introduction.poll(self._committer.stored, self._publisher.record, schedule)
+        out += self._recovery.record.ask(schedule)
         self._behaviours.role.update_record()
         self._relay.update_record(self._publisher.writer, schedule)
         self._publisher.act(schedule)
@@ -196,6 +198,7 @@ class Mesh(Scheduled):
     def problems(self) -> Iterator[Problem]:
         for behaviour in self._behaviours.in_order:
             yield from behaviour.problems()
+        yield from self._recovery.record.problems()
         yield from self._publisher.problems()
         yield from self._background.problems()
 
@@ -235,7 +238,7 @@ class Mesh(Scheduled):
         if on_disk.record is not None:
             writer.resume(on_disk.record)
         elif self._origin is Origin.RESUMED:
-            writer.resume_without_record(context.random)
+            writer.jump_counter(context.random)
             _start_lease(writer, max(context.wall(), on_disk.certified.admitted_at))
         self._publisher.begin(writer, on_disk.annexes, now)
         self._behaviours.renewer.resume(on_disk.annexes)
@@ -264,6 +267,7 @@ class Mesh(Scheduled):
         self._handshake = None
         self._committer.stored = replace(self._committer.stored, admission=result.admission, contacts=result.contacts)
         self._behaviours.role.joined_at(each for contact in result.contacts for each in contact.dial_endpoints)
+        self._behaviours.contacts.joined()
         writer = self._new_writer(result.certified)
         _start_lease(writer, result.certified.admitted_at)
         if result.earlier_counter:
@@ -295,7 +299,7 @@ class Mesh(Scheduled):
         writer = self._publisher.writer
         stored = self._committer.stored
         # After a restore from a backup, signing is paused until this node has learned its newest record from others.
-        may_sign = writer.record is None or not self._publisher.is_recovering
+        may_sign = writer.record is None or not self._publisher.withholds_record
         is_record_new = may_sign and writer.sign_if_changed() is not None
         documents = (*stored.admission, *others, self._publisher.record.raw)
 

@@ -76,7 +76,7 @@ class PublishedCodes(Behaviour):
 
     @method_handles(CODE_PEER)
     def choose_peer(self, arguments: InMesh) -> Change[CodePeer]:
-        own = self._context.publisher.record
+        own = self._context.publisher.writer.wanted
         peers = better_peers(self._context.directory, own, can_serve=bool(own.gossip))
         diallable = [each for each in peers if each.record.gossip]
         if not diallable:

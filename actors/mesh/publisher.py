@@ -25,6 +25,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import Secret
 from smeg.documents.records import CertifiedNode, Record
 from smeg.errors import Problem
+from smeg.problems.daemon import awaits_member_error
 from smeg.problems.members import DUPLICATE_IDENTITY
 from smeg.util.backoff import Backoff
 from smeg.util.core import Message
@@ -56,6 +57,8 @@ class Publisher:
         self.annexes = OwnAnnexes(self._mesh, directory.own, identity)
         self.is_recovering = False
         """Nothing is signed while a node that was restored from a backup catches up (`identity/backup_recovery.py`)."""
+        self.withholds_record = False
+        """No record is signed until a member has answered such a node (`identity/withheld_record.py`)."""
 
     @property
     def writer(self) -> OwnRecordWriter:
@@ -91,8 +94,20 @@ class Publisher:
 
     def sign_record(self) -> bytes:
         """Sign the next record immediately, for a `Change` that has to save it together with the mesh's files."""
+        assert not self.withholds_record
         self.writer.sign_if_changed()
         return self.record.raw
+
+    def require_record(self) -> None:
+        """Raise `LocalError` if no record may be signed. For commands that have no effect without one."""
+        if self.withholds_record:
+            raise awaits_member_error(self._directory.mesh_name)
+
+    def release_record(self, now: float) -> None:
+        """The newer documents that members have sent to this restored node are no sign of a second daemon."""
+        self.withholds_record = False
+        self._conflicts.clear()
+        self._conflicts.begin(now)
 
     def update(self, message: Message, now: float) -> None:
         match message:
@@ -149,7 +164,8 @@ class Publisher:
         return not is_held_back and self.annexes.has_unsigned_bodies
 
     def problems(self) -> list[Problem]:
-        return self.annexes.problems() + self._conflicts.problems()
+        conflicts = [] if self.withholds_record else self._conflicts.problems()
+        return self.annexes.problems() + conflicts
 
     def _annexes_at(self) -> float | None:
         """When to sign the next annexes. None if nothing has changed, or if they have to wait."""
@@ -160,7 +176,7 @@ class Publisher:
 
     def _record_at(self, now: float) -> float | None:
         """When to sign the next record. None if nothing has changed, or if it has to wait."""
-        if not self.writer.has_changes() or self._has_to_wait():
+        if not self.writer.has_changes() or self.withholds_record or self._has_to_wait():
             return None
         if self.writer.has_changed_relay():
             return now  # While the former relay is alive, members use the one that the record names.

@@ -80,9 +80,9 @@ class OwnRecordWriter:
         self._written = (contents_of(record), record.credential)
         self.record = record
 
-    def resume_without_record(self, random: Random) -> None:
-        """Continue after the previous record was lost with the database."""
-        self.counter = COUNTER_JUMP * random.randint(1, 1000)
+    def jump_counter(self, random: Random) -> None:
+        """Continue far above any counter that this node may have used in documents that its disk lacks."""
+        self.counter += COUNTER_JUMP * random.randint(1, 1000)
 
     @property
     def floor(self) -> int:

@@ -8,6 +8,7 @@ from ipaddress import IPv6Address
 from msgspec import Struct, field
 
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
+from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member, Record
 from smeg.documents.tallies import Tally
@@ -46,6 +47,8 @@ class MembersChanged(Struct, frozen=True):
     """Nodes whose admission is void, but that are admins or may have another certificate that is valid."""
     guests: frozenset[IPv6Address] = frozenset()
     """The addresses of the members and devices with the tag `guest`."""
+    returned_records: Mapping[bytes, Record] = field(default_factory=dict)
+    """By CURVE key, the nodes that have sent this node its own newest record since the start, with that record."""
 
     @property
     def with_hidden(self) -> Members:
@@ -127,6 +130,8 @@ class RoleReason(Struct, frozen=True):
 
     mesh: str
     why: str
+    unpublished_endpoints: tuple[Endpoint, ...] | None = None
+    """The present WireGuard endpoints of a restored node, while it may sign no record. Otherwise None."""
 
 
 class DigestChanged(Struct, frozen=True):

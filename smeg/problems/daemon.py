@@ -3,6 +3,7 @@ severity, a meaning and a default hint. Keyword arguments are alternative hints,
 
 from __future__ import annotations
 
+from smeg.errors import LocalError
 from smeg.problems.kind import ProblemKind, Severity
 
 DATABASE_DAMAGED_HINT = "check the disk; the keys are intact"
@@ -57,6 +58,13 @@ DOCUMENTS_LOST = ProblemKind(
     "`smeg-cli rules apply` if the mesh had any",
 )
 """Documents are the signed state that members replicate, such as access rules and cancellations of invite tokens."""
+AWAITS_MEMBER = ProblemKind(
+    "awaits-member",
+    Severity.PROBLEM,
+    "The node was restored from a backup, and publishes no new record until a member from before that has answered.",
+    "start such a member. If it knows only this node's old address, run `smeg-cli up CODE` there, with a code from "
+    "`smeg-cli invite {mesh}`. If all are gone for good, remove each on an admin: `smeg-cli forget {mesh} NAME`",
+)
 MESH_DAMAGED = ProblemKind(
     "mesh-damaged",
     Severity.PROBLEM,
@@ -179,3 +187,9 @@ OVERLOADED = ProblemKind(
     "The daemon has lagged for much of the last 20 seconds. It is slower to detect failures and to admit members.",
     "give smeg-node more CPU; on a peer with many clients, add more peers to the mesh",
 )
+
+
+def awaits_member_error(mesh: str) -> LocalError:
+    message = f"this node cannot publish that yet: no earlier member of {mesh} has answered since it was restored"
+    problem = AWAITS_MEMBER.problem(message, mesh=mesh)
+    return LocalError(problem.code, problem.message, problem.hint)

@@ -13,6 +13,7 @@ OWN_FAILURES = """
 """
 """These codes say that the daemon has failed at its own work, which any new version may cause."""
 NEW_CHECKS = """
+    awaits-member
     feature-not-enforced reach-conflict
     guest-bridge unsupported-version
 """

@@ -105,27 +105,24 @@ def roll_back(run):
     has_old_key = backup.address != node.address
     if has_old_key and (backup.devices or run.model.devices_of(node)):
         raise NothingToPickError  # A peer with devices cannot rotate its key.
-    was_connected = _restore(run, host, backup.disk)
+    _restore(run, host, backup.disk)
     run.model.restore(backup)
     if has_old_key:
-        # The manual: a machine that reaches nobody at first may revive the replaced key, without a report.
-        assert "rotate-key" in host.cli("status").output or not was_connected
+        assert "rotate-key" in host.cli("status").output
         _rotate_key(run, host)
 
 
 def _restore(run, host, disk):
-    """Returns whether it could reach the members at once."""
     run.offline.discard(host)
     host.configured_name = run.node(host).name
     if run.pick(["connected", "restarts alone"]) == "connected":
         host.restore(disk)
-        return True
+        return
     run.world.cut_off(host)
     host.restore(disk)
     host.restart()
     run.world.cut_off()
     run.world.run(45)
-    return False
 
 
 def rename(run):

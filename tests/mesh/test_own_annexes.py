@@ -55,7 +55,7 @@ class Author:
         again."""
         self.disk, self.records = [], []
         self.start()
-        self.record.resume_without_record(random)
+        self.record.jump_counter(random)
         self.own = AnnexWriter(MESH.id, NODE.identity, self.record)
         self.write_record()
         self.record.adopt_replicated_record(

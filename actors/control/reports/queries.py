@@ -28,6 +28,7 @@ from smeg.commands.details import SHOW, Details, ShowRequest
 from smeg.commands.values import InAnyMesh, InMesh, NoArguments
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
+from smeg.problems.daemon import awaits_member_error
 
 
 class Query(Struct, frozen=True):
@@ -205,9 +206,11 @@ def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
 
 
 @precheck(node.RENAME)
-def _refuse_taken_name(query: Query, arguments: node.RenameRequest) -> None:
+def _check_new_name(query: Query, arguments: node.RenameRequest) -> None:
     name = node_label(arguments["name"])
     for view in query.cache.meshes.values():
+        if view.unpublished_endpoints is not None:
+            raise awaits_member_error(view.name)
         check_name_is_free(name, view, query.cache.node, query.wall)
 
 

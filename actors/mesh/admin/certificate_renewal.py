@@ -179,7 +179,7 @@ class CertificateRenewer(Behaviour):
 
         def is_responsible_for(node: NodeKey) -> bool:
             if node == own:
-                return True
+                return not self._context.publisher.withholds_record
             return first == own and node not in admin_nodes
 
         return is_responsible_for
@@ -247,6 +247,9 @@ class CertificateRenewer(Behaviour):
     def _sign(self, member: Member, grant: Grant) -> NodeCertificate:
         """Sign a certificate that supersedes the member's current and pending ones, with any requested new WireGuard
         key. The node key and the CURVE key (ZeroMQ's transport key) stay the same."""
+        if member.key == self._directory.own:
+            # A renewal of the backup's certificate would be later than the one that has ended its key.
+            self._context.publisher.require_record()
         admin, secret = self._authority.admin()
         certified = member.certified
         wall = self._context.wall()

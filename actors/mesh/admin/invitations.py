@@ -51,7 +51,7 @@ STARTUP_GRACE = 600.0
 @handles(commands.INVITE)
 def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[NewToken]:
     gossip_key = x25519_public(context.keys.curve)
-    own = Contact(gossip_key, context.publisher.record.gossip)
+    own = Contact(gossip_key, context.publisher.writer.wanted.gossip)
     # This node may be behind NAT, so offline peers are better than none.
     peers = context.directory.live_contacts(MAX_CONTACTS - 1) or context.directory.contacts(MAX_CONTACTS - 1)
 

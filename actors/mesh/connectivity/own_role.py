@@ -170,7 +170,9 @@ class OwnRole(Behaviour):
         out = self._reachability.act(schedule)
         if self._reachability.enabled:
             self._nat_address = self._reachability.nat_address
-        return [*out, m.RoleReason(self._context.mesh, self._why_peer())]
+        publisher = self._context.publisher
+        unpublished = publisher.writer.wanted.wireguard if publisher.withholds_record else None
+        return [*out, m.RoleReason(self._context.mesh, self._why_peer(), unpublished)]
 
     def _can_answer_tests(self) -> bool:
         """In a dry run there is no interface that could answer."""

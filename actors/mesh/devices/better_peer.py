@@ -5,16 +5,16 @@ from __future__ import annotations
 from actors.mesh.directory import MemberDirectory
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import is_private, may_be_public_ipv4
-from smeg.documents.records import Member, Record
+from smeg.documents.records import Member, OwnRecord
 from smeg.model.membership.role_reasons import CHOSEN, METERED, UNTESTED
 
 
-def better_peer(directory: MemberDirectory, own: Record, can_serve: bool = True) -> str:
+def better_peer(directory: MemberDirectory, own: OwnRecord, can_serve: bool = True) -> str:
     """The name of the first permanent one of the `better_peers`. Empty if there is none."""
     return next((each.record.name for each in better_peers(directory, own, can_serve) if not each.is_temporary), "")
 
 
-def better_peers(directory: MemberDirectory, own: Record, can_serve: bool = True) -> list[Member]:
+def better_peers(directory: MemberDirectory, own: OwnRecord, can_serve: bool = True) -> list[Member]:
     """The online peers that are easier to reach than this node, or all suitable ones if this node refuses connections
     (not `can_serve`). Public peers come first, then older certificates."""
     peers = [each for each in directory.members.values() if each.key != directory.own and _is_suitable(directory, each)]

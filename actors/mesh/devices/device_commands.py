@@ -231,7 +231,7 @@ class DeviceCommands:
             "ipv4": str(address_in_file(new) or exported_device_address(mesh, new.wireguard)),
             "prefix": str(overlay_prefix(mesh)),
             "expires": new.expires,
-            "endpoints": [str(endpoint) for endpoint in publisher.record.wireguard],
+            "endpoints": [str(endpoint) for endpoint in publisher.writer.wanted.wireguard],
             "remarks": [],
             "access_warnings": [],
             "changed": True,
@@ -317,14 +317,14 @@ class DeviceCommands:
     def _check_is_peer(self, new_device: str | None = None) -> None:
         """Raise `LocalError` if this node is a client, or publishes no WireGuard endpoint."""
         publisher = self._context.publisher
-        if publisher.certified.role is not Role.PEER or not publisher.record.wireguard:
+        if publisher.certified.role is not Role.PEER or not publisher.writer.wanted.wireguard:
             message = "this node is a client or has no endpoint, so devices cannot connect to it"
             raise LocalError("static-needs-peer", message, self._hint_to_use_peer(new_device))
 
     def _hint_to_use_peer(self, new_device: str | None) -> str:
         directory = self._context.directory
         if new_device:
-            peer = better_peer(directory, self._context.publisher.record, can_serve=False)
+            peer = better_peer(directory, self._context.publisher.writer.wanted, can_serve=False)
             if peer:
                 return f"run `smeg-cli device add {directory.mesh_name} {new_device}` on {peer}"
         peers = sorted(member.record.name for member in directory.members.values() if member.role is Role.PEER)

@@ -29,14 +29,14 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: D
     name = old.name if old is not None else label_or_text(arguments.get("name", ""))
     response: PreparedDevice = {
         "name": name,
-        "endpoint": best_endpoint(context.publisher.record.wireguard),
+        "endpoint": best_endpoint(context.publisher.writer.wanted.wireguard),
         "spare_id": "",
         "options": (old.file_options if old is not None else FileOptions()).fields(),
         "exit": False,
         "namesakes": _others_with_name(context, name),
         "warnings": [],
     }
-    if peer := better_peer(context.directory, context.publisher.record):
+    if peer := better_peer(context.directory, context.publisher.writer.wanted):
         response["better_peer"] = peer
     if old is not None:
         response["wireguard"] = wireguard_text(old.wireguard)
@@ -95,7 +95,7 @@ def with_config_file(context: MeshContext, details: DeviceDetails, arguments: Ad
     fields: dict[str, object] = {
         "domain": arguments["domain"],
         "networks": () if details.exit else arguments.get("networks", ()),
-        "endpoint": arguments.get("endpoint") or best_endpoint(context.publisher.record.wireguard),
+        "endpoint": arguments.get("endpoint") or best_endpoint(context.publisher.writer.wanted.wireguard),
         "endpoint_addresses": arguments.get("endpoint_addresses", ()),
     }
     if "options" in arguments:

@@ -29,7 +29,7 @@ _MAX_CANDIDATES = 8
 @handles(commands.DEVICE_PEERS)
 def choose_peers(context: MeshContext, arguments: commands.DevicePeersRequest) -> Change[commands.DevicePeers]:
     directory = context.directory
-    own = context.publisher.record
+    own = context.publisher.writer.wanted
     if name := arguments.get("peer"):
         key = find_peer(context, name).key
         return Change(response={"peers": [] if key == directory.own else [node_id(key)]})

@@ -149,6 +149,8 @@ class ServedDevices(Behaviour):
 
         at = self._seen.handshakes.get(key, last.at)  # In Unix seconds; 0 if there was no handshake.
         remaining = at + DISCONNECTED_AFTER_SECONDS - wall if 0 < at <= wall else 0
+        if self._context.publisher.withholds_record and key not in self._seen.handshakes:
+            remaining = 0  # The handshake is from the backup.
         if remaining > 0:
             self._schedule_update(now + remaining)
         return HandshakeReport(epoch, at, connected=remaining > 0)

@@ -1,11 +1,11 @@
 """Brings a node up to date after a restore from a backup, and fences off the machine that the backup came from.
 
 Other members have this node's newest record and annexes. So a restored node (`StoredMesh.stale`) publishes nothing
-until it has received these, and copies its profile and devices from them. It then publishes its restore time. A daemon
+until it has received these, and copies its devices from them. It then publishes its restore time. A daemon
 that sees a later one than its own stops the mesh.
 
 The wait has a timeout, because all other members may be offline. Devices that arrive later are still copied, even after
-a restart, until a command changes one.
+a restart, until a command changes one. The record waits without a timeout (`withheld_record.py`).
 """
 
 from __future__ import annotations
@@ -14,13 +14,12 @@ from collections.abc import Mapping
 from hashlib import blake2b
 
 from actors.mesh.changes import Change
-from actors.mesh.contacts import introduce
 from actors.mesh.context import MeshContext
 from actors.mesh.identity import restore_annex
-from actors.mesh.record import sign_with_counter_jump
+from actors.mesh.identity.withheld_record import WithheldRecord
 from smeg import messages as m
 from smeg.documents.annexes import Annex
-from smeg.documents.records import Record, read_record
+from smeg.documents.records import Record
 from smeg.errors import Problem
 from smeg.model.devices import details, device_list, evictions
 from smeg.problems.members import REPLACED_BY_RESTORE
@@ -32,8 +31,6 @@ WAIT_TIMEOUT = 10.0
 """Seconds to wait for documents that are newer than the backup."""
 WAIT_AFTER_UPDATE = 1.0
 """Seconds to wait for more of them after the last one."""
-CONTACTS_AFTER_RECOVERY = 2
-"""How many bootstrap peers are contacted right after the recovery."""
 
 
 def _devices_digest(annexes: Mapping[str, Annex]) -> bytes:
@@ -51,6 +48,7 @@ class BackupRecovery:
         self._context = context
         self._publisher = context.publisher
         self._committer = context.committer
+        self.record = WithheldRecord(context)
         self._replicated_record: Record | None = None
         self._replicated_annexes: Mapping[str, Annex] = {}
         self._is_recovering = False
@@ -58,35 +56,39 @@ class BackupRecovery:
         self._compared_annexes: Mapping[str, Annex] | None = None
         self._compared_digest = b""
         """This node's annexes and the digest of their devices, at the last call of `copy_late_devices`."""
-        self._has_met_member = False
         self._duplicate_restored_at = 0
         """The restore time that a daemon with the same keys has reported directly. Its annex may never arrive here."""
 
     def begin(self, now: float) -> None:
         self._is_recovering = self._publisher.is_recovering = self._committer.stored.stale
         self._timeout_at = self._wait_until = now + WAIT_TIMEOUT
+        self.record.begin()
 
     def poll_waiting(self, schedule: Schedule) -> bool:
         """Whether this node still waits for its documents from other members. Schedules a wake-up for the timeout."""
-        return self._is_recovering and self._had_others() and not schedule.is_due(self._wait_until)
+        if not self._is_recovering:
+            return False
+        if self.record.needs_answer():
+            return not schedule.is_due(self._timeout_at)
+        return self._had_others() and not schedule.is_due(self._wait_until)
 
     def _had_others(self) -> bool:
         return bool(self._committer.stored.contacts) or not self._context.directory.is_alone()
 
     def update(self, message: Message, now: float) -> None:
         before = self._replicated_record, self._replicated_annexes
+        needed_answer = isinstance(message, m.MembersChanged) and self.record.needs_answer()
         match message:
             case m.MembersChanged():
+                self.record.update(message)
                 own = message.members.get(self._context.directory.own)
                 self._replicated_record = own.record if own is not None else None
             case m.FactsChanged():
                 self._replicated_annexes = message.facts.annexes.get(self._context.directory.own, {})
             case m.DuplicateWasRestored():
                 self._duplicate_restored_at = message.restored
-            case m.FirstContact():
-                self._has_met_member = True
-        has_update = self._is_recovering and before != (self._replicated_record, self._replicated_annexes)
-        if has_update and self._context.lifecycle.is_member:
+        has_update = needed_answer or before != (self._replicated_record, self._replicated_annexes)
+        if self._is_recovering and has_update and self._context.lifecycle.is_member:
             self._wait_until = min(self._timeout_at, now + WAIT_AFTER_UPDATE)
 
     def replacement_problem(self) -> Problem | None:
@@ -110,36 +112,28 @@ class BackupRecovery:
         self._publisher.annexes.set(restore_annex.LABEL, restore_annex.body(self._committer.stored.restored))
 
     def _catch_up(self) -> None:
-        """Copy the newest published profile (alias, services), devices and their evictions."""
-        writer = self._publisher.writer
+        """Copy the newest published devices and their evictions."""
         stored = self._committer.stored
         annexes = self._replicated_annexes
-        record = self._publisher.record
-        if self._replicated_record is not None and self._replicated_record.counter > record.counter:
-            record = self._replicated_record
-        # The sequence number (`counter`) jumps ahead, in case there are still newer records elsewhere.
-        resigned = sign_with_counter_jump(record, self._context.keys.identity, self._context.random)
-        writer.resume(read_record(resigned))
-        writer.set_profile(record.profile)
+        # The next annexes have to supersede the backup's successors, which may still be elsewhere.
+        self._publisher.writer.jump_counter(self._context.random)
         if evictions.LABEL in annexes:
             self._publisher.annexes.set(evictions.LABEL, annexes[evictions.LABEL].body)
         files = replace(
             stored,
-            profile=record.profile,
             devices=device_list.published_devices(annexes) if device_list.LABEL in annexes else stored.devices,
-            restored=max(stored.restored, self._last_restored_at() + 1),
+            restored=max(self.record.restored_at, self._last_restored_at() + 1),
             stale=False,
             copied_devices=_devices_digest(annexes),
-            awaits_member=self._had_others() and not self._has_met_member,
+            awaits_member=self.record.needs_answer(),
         )
-        self._committer.commit(Change(files=files, documents=(resigned.raw,), retry=True, on_saved=self._introduce))
+        self._committer.commit(Change(files=files, retry=True))
 
     def copy_late_devices(self) -> bool:
         """Save the published devices if they are not the copied ones, and so are newer. Returns whether the devices
         have to be announced again."""
         if self._committer.is_writing_files:
             return False
-        self._save_first_contact()
         stored = self._committer.stored
         annexes = self._replicated_annexes
         if not stored.copied_devices or annexes is self._compared_annexes or device_list.LABEL not in annexes:
@@ -152,13 +146,3 @@ class BackupRecovery:
             files = replace(stored, devices=device_list.published_devices(annexes), copied_devices=digest)
             self._committer.commit(Change(files=files, retry=True))
         return has_changed
-
-    def _save_first_contact(self) -> None:
-        stored = self._committer.stored
-        if stored.awaits_member and self._has_met_member:
-            self._committer.commit(Change(files=replace(stored, awaits_member=False), retry=True))
-
-    def _introduce(self, now: float) -> list[Message]:
-        """Contact some peers. That is the only way to learn of an eviction of this node since the backup."""
-        stored = self._committer.stored
-        return introduce(stored, self._publisher.record, stored.contacts[:CONTACTS_AFTER_RECOVERY])

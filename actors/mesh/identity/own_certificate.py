@@ -65,7 +65,10 @@ class OwnCertificate(Behaviour):
 
     def _has_to_wait(self, now: float) -> bool:
         """Whether to postpone adopting. A new key restarts the mesh's actors, and would interrupt pending commands."""
-        if self._committer.stored.planned is None:
+        if self._publisher.withholds_record:
+            return True
+        # If it waited, the next record would have the backup's certificate.
+        if self._committer.stored.planned is None or self._adopted_since_backup() is not None:
             return self._committer.is_writing_files
         return bool(self._context.waiting_requests) or self._context.has_pending_change(now)
 
@@ -75,7 +78,10 @@ class OwnCertificate(Behaviour):
         if not self._has_own_keys(offer.certified):
             files = replace(files, planned=None, former=None)  # A later rotation has superseded both.
         elif offer.certified.wireguard != self._publisher.certified.wireguard:
-            return self._key_rotation.switch_key(offer.admission, offer.certified)
+            change = self._key_rotation.switch_key(offer.admission, offer.certified)
+            if offer == self._adopted_since_backup():
+                self._publisher.writer.certified = offer.certified  # For any record before the restart.
+            return change
         self._publisher.writer.certified = offer.certified
         self._role.update_record()  # The new certificate may allow another role.
         return Change(

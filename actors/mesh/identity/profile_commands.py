@@ -73,9 +73,12 @@ class OwnProfile(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         context = self._context
         must_wait = context.committer.is_writing_files or context.directory.is_catching_up
-        if must_wait or not schedule.is_due(self._apply_at):
+        if must_wait or self._apply_at is None:
             return []
         context.publisher.annexes.set(published_ports.LABEL, published_ports.body(self._settings.published))
+        # After a restore, the configuration goes on top of the profile that members return.
+        if context.publisher.withholds_record or not schedule.is_due(self._apply_at):
+            return []
         self._problem = self._apply_configuration()
         self._apply_at = None if self._problem is None else schedule.now + RETRY_AFTER_SECONDS
         return []
@@ -161,6 +164,7 @@ class OwnProfile(Behaviour):
     def _change(self, command: str, edit: Callable[[NodeProfile], NodeProfile]) -> Change[ChangedProfile]:
         """Save the edited profile, and publish it in a new record. `command` is for the hint in an error."""
         publisher = self._context.publisher
+        publisher.require_record()
         stored = self._context.committer.stored
         try:
             profile = edit(stored.profile)

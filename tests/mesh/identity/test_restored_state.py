@@ -111,8 +111,7 @@ def test_the_first_record_after_a_start_outranks_all_that_others_know(
         assert newest.counter > elsewhere
 
 
-@pytest.mark.parametrize("others_answer", [True, False])
-def test_after_a_restore_a_node_recovers_what_it_had_published_since_the_backup(others_answer: bool) -> None:
+def test_after_a_restore_a_node_recovers_what_it_had_published_since_the_backup() -> None:
     before, phone = record(3, NodeProfile("backup")), Device("phone", bytes(range(32)), WALL + 1000)
     stored = replace(
         STORED, documents=(*STORED.admission, before), profile=NodeProfile("backup"), restored=5, stale=True
@@ -122,14 +121,13 @@ def test_after_a_restore_a_node_recovers_what_it_had_published_since_the_backup(
     node.on_message(READY, 0.0)
     node.on_message(m.Tick(), 0.5)
     assert all(each.counter <= 3 for each in node.published), "it waits for what the others know"
-    if others_answer:
-        node.on_message(known_to_others(record(7, NodeProfile("later")), static=body([phone])), 0.7)
+    node.on_message(known_to_others(record(7, NodeProfile("later")), static=body([phone])), 0.7)
     for now in (2.0, 3.0, 20.0, 30.0):
         node.on_message(m.Tick(), now)
     newest = max(node.published, key=lambda each: each.order)
     assert newest.counter > 7
-    assert newest.profile.alias == node.on_disk.profile.alias == ("later" if others_answer else "backup")
-    assert node.on_disk.devices == ((phone,) if others_answer else ())
+    assert newest.profile.alias == node.on_disk.profile.alias == "later"
+    assert node.on_disk.devices == (phone,)
     assert not node.on_disk.stale
 
 

@@ -127,7 +127,7 @@ class DeviceFiles:
 
     def _endpoint_change(self, peer: NodeKey, endpoint: str) -> Iterator[str]:
         member = self._view.table.get(peer)
-        if member is not None and endpoint not in map(str, member.record.wireguard):
+        if member is not None and endpoint not in map(str, self._view.endpoints_of(member)):
             yield f"{member.record.name} is no longer at {endpoint}"
 
     def _is_before_2_0(self, file: FileInputs) -> bool:

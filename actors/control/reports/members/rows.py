@@ -143,7 +143,7 @@ def member_rows(
             "wireguard": wireguard_text(certified.wireguard),
             "via": via,
             "warm": standby,
-            "endpoints": [str(endpoint) for endpoint in member.record.wireguard],
+            "endpoints": [str(endpoint) for endpoint in view.endpoints_of(member)],
             "protocol": member.record.protocol,
             "admitted_by": view.node_reference(certified.countersigner) if certified.countersigner else None,
             "expires": certified.expires,

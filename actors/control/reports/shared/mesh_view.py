@@ -90,6 +90,8 @@ class MeshView(Struct):
     """Relay, TCP fallback and failure state, by member. No entry if the path works without negotiation."""
     role_reason: str = ""
     """The reason for this node's role, if its record does not contain it."""
+    unpublished_endpoints: tuple[Endpoint, ...] | None = None
+    """The present WireGuard endpoints of this node, while it may sign no record after a restore."""
     history: PathHistory = field(default_factory=PathHistory)
     former_members: FormerMembers = field(default_factory=FormerMembers)
     preshared: m.PresharedKeyStatuses = field(default_factory=lambda: m.PresharedKeyStatuses(""))
@@ -158,6 +160,7 @@ class MeshView(Struct):
                 self.routes = message
             case m.RoleReason():
                 self.role_reason = message.why
+                self.unpublished_endpoints = message.unpublished_endpoints
             case m.DigestChanged():
                 self.digest = message.root
             case m.ReplicasCompared():
@@ -273,6 +276,12 @@ class MeshView(Struct):
     @property
     def relays(self) -> Relays:
         return Relays(self.table, self.pruned, self.down)
+
+    def endpoints_of(self, member: Member) -> tuple[Endpoint, ...]:
+        """The WireGuard endpoints of a member."""
+        if member.key == self.own and self.unpublished_endpoints is not None:
+            return self.unpublished_endpoints
+        return member.record.wireguard
 
     def state_of(self, key: NodeKey) -> MemberState:
         if key in self.pruned:
