@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from scenarios.simulated.fakes import Console
+from smeg import messages as m
 from smeg.errors import LocalError
 from tests.access.company import Company
 from tests.mesh.worlds import codes
@@ -83,6 +85,21 @@ def test_a_node_that_was_forgotten_since_its_backup_returns():
     host.start()
     assert not world.run(60, lambda: admin.ports_for(ended) is not None)
     assert host.key in admin.view.table
+
+
+def test_a_phone_is_not_connected_just_because_it_was_at_the_backup():
+    world = Company(2)
+    admin, other = world.hosts
+    world.hire(other)
+    admin.add_device("phone")
+    (stored,) = admin.disk.load().meshes
+    (console,) = (each for each in admin.runtime.actors if isinstance(each, Console))
+    console.emit([m.DevicesSeen(stored.id, {stored.devices[0].wireguard: admin.runtime.wall()}, {})])
+    world.run(3)
+    assert [row["connected"] for row in admin.shows("device", "list")["devices"]] == [True]
+    other.kill()
+    admin.restore(admin.disk)
+    assert [row["connected"] for row in admin.shows("device", "list")["devices"]] == [False]
 
 
 def test_a_mesh_of_one_does_not_wait():
