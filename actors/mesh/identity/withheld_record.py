@@ -17,6 +17,7 @@ from actors.mesh.record import sign_with_counter_jump
 from smeg import messages as m
 from smeg.crdt.introduction import introduction_payload
 from smeg.crdt.range_digest import EMPTY
+from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Record, read_record
 from smeg.errors import Problem
 from smeg.problems.daemon import AWAITS_MEMBER
@@ -47,6 +48,7 @@ class WithheldRecord:
         self._returned: Mapping[bytes, Record] = {}
         self._backoff = Backoff(first=FIRST_INTERVAL, longest=LONGEST_INTERVAL, reset_after=2 * LONGEST_INTERVAL)
         self._ask_at = 0.0
+        self._up: set[NodeKey] = set()
 
     def begin(self) -> None:
         stored = self._committer.stored
@@ -75,11 +77,17 @@ class WithheldRecord:
 
     def ask(self, schedule: Schedule) -> list[Message]:
         """Introduce this node to some witnesses, if that is due. Those that seem to be up come first."""
-        if not self._knows_members or not self.needs_answer() or not schedule.is_due(self._ask_at):
+        if not self._knows_members or not self.needs_answer():
+            return []
+        witnesses = [each.key for each in self._witnesses()]
+        up = set(filter(self._directory.is_up, witnesses))
+        has_any_returned = bool(up - self._up)
+        self._up = up
+        if not has_any_returned and not schedule.is_due(self._ask_at):
             return []
         self._ask_at = schedule.now + self._backoff.failed(schedule.now)
-        witnesses = [each.key for each in self._witnesses()]
-        candidates = list(filter(self._directory.is_up, witnesses)) or witnesses
+        schedule.wake_at(self._ask_at)
+        candidates = sorted(up) or witnesses
         asked = self._context.random.sample(candidates, min(ASKED_AT_ONCE, len(candidates)))
         payload = introduction_payload(EMPTY, list(self._committer.stored.admission), self._publisher.record)
         return [m.SendMember(self._context.mesh, m.Channel.JOIN, key, payload) for key in asked]
