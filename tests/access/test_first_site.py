@@ -4,7 +4,8 @@ from ipaddress import IPv4Network
 
 import pytest
 
-from actors.control.reports.routes.shares import require_agreement_on_first_site
+from actors.control.reports.queries import QUERIES, Query
+from smeg.commands.shares import SHARES
 from smeg.errors import LocalError
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
@@ -45,7 +46,8 @@ def test_a_member_with_1_9_prevents_only_a_site_that_it_would_prefer(world):
     laptop, _, cottage = world.hosts
 
     def ask(site):
-        require_agreement_on_first_site(cottage.view, cottage.key, RoutePolicy(), LAN, site)
+        query = Query(cottage.dashboard, cottage.runtime.now(), cottage.runtime.wall())
+        QUERIES[SHARES](query, {"networks": [LAN], "site": site})
 
     ask("cottage")
     laptop.kill()
