@@ -70,7 +70,11 @@ def default_config_file(own_only: bool = False) -> Path:
 
 def load_config(file: Path | None) -> Config:
     """Load a file, by default the standard one if it exists, and apply the environment. Raises `LocalError`."""
-    path, text = find_config_text(file)
+    return config_from_text(*find_config_text(file))
+
+
+def config_from_text(path: Path, text: str) -> Config:
+    """Like `load_config`, for a file that has, or will have, this text."""
     config = with_variables(parse(text, str(path), default_config()), os.environ)
     return replace(config, state_dir=state_folder(config.state_dir))
 

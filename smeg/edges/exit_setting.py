@@ -83,7 +83,7 @@ def _look_up(entries: Collection[str], daemon_uid: int | None) -> tuple[ExitExce
             networks.add(ip_network(entry))
             continue
         try:
-            users.add(_user_id(entry.removeprefix(USER_PREFIX), daemon_uid))
+            users.add(excepted_user_id(entry.removeprefix(USER_PREFIX), daemon_uid))
         except ValueError as error:
             refusals.append(f"{entry} cannot bypass the exit node: {error}")
 
@@ -91,7 +91,7 @@ def _look_up(entries: Collection[str], daemon_uid: int | None) -> tuple[ExitExce
     return ExitExceptions(tuple(ordered), tuple(sorted(users))), tuple(refusals)
 
 
-def _user_id(name_or_id: str, daemon_uid: int | None) -> int:
+def excepted_user_id(name_or_id: str, daemon_uid: int | None) -> int:
     """Raises `ValueError` with the reason if this user must not bypass the exit node."""
     uid = _existing_id(name_or_id)
     if uid is None:

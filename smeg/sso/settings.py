@@ -9,21 +9,22 @@ from typing import NamedTuple
 import msgspec
 
 from smeg.errors import LocalError
+from smeg.util.default_paths import SSO_CONFIG_FOLDER, SSO_POLICY, SSO_SETTINGS, SSO_STATE_FOLDER
 
 CALLBACK_PATH = "/callback"
 
 
 class Folders(NamedTuple):
-    config: Path = Path("/etc/smeg-sso")
-    state: Path = Path("/var/lib/smeg-sso")
+    config: Path = SSO_CONFIG_FOLDER
+    state: Path = SSO_STATE_FOLDER
 
     @property
     def settings(self) -> Path:
-        return self.config / "service.json"
+        return self.config / SSO_SETTINGS
 
     @property
     def policy(self) -> Path:
-        return self.config / "policy.yaml"
+        return self.config / SSO_POLICY
 
     @property
     def people(self) -> Path:

@@ -8,6 +8,10 @@ from pathlib import Path
 from smeg.errors import LocalError
 
 _CONFIG = "node.yaml"
+SSO_CONFIG_FOLDER = Path("/etc/smeg-sso")
+SSO_STATE_FOLDER = Path("/var/lib/smeg-sso")
+SSO_SETTINGS = "service.json"
+SSO_POLICY = "policy.yaml"
 
 
 def default_folders(root: bool, environ: Mapping[str, str]) -> tuple[Path, Path]:

@@ -2,21 +2,30 @@
 
 from __future__ import annotations
 
+import io
 import os
+import pwd
+import re
 import shutil
+import tarfile
+import zlib
 from contextlib import closing
 from hashlib import blake2b
 from ipaddress import IPv4Network
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner
+from click import Command
+from click.testing import CliRunner, Result
 
 from actors.mesh.mesh_creation import create_mesh
-from smeg.cli.daemon.backups import restore
+from smeg.cli.daemon.backups import backup, restore
+from smeg.cli.daemon.saved_settings import SavedSettings
+from smeg.client.portable_settings import Origin
 from smeg.documents.keys import Secret
+from smeg.edges.disk.accepted_names import read_accepted, write_accepted
 from smeg.edges.disk.backup import COMMITTED_FOLDER, STAGING_FOLDER, restore_archive
-from smeg.edges.disk.backup_encryption import seal, unseal
+from smeg.edges.disk.backup_encryption import seal, unseal, unseal_all
 from smeg.edges.disk.copied_state import set_aside
 from smeg.edges.disk.exit_override import load_exit_override, write_exit_override
 from smeg.edges.disk.shares_file import load_shares, write_shares_file
@@ -81,16 +90,54 @@ def test_a_restore_keeps_the_networks_that_bypass_the_exit_node_but_no_user_ids(
     assert load_exit_override(tmp_path / "new") == (ExitOverride(use=True, exceptions=ExitExceptions(networks)), None)
 
 
-@pytest.mark.parametrize("users", [(), (734, 735)])
-def test_the_restore_command_names_the_user_ids_that_it_leaves_out(tmp_path: Path, users) -> None:
-    write_exit_override(tmp_path / "old", ExitOverride(use=True, exceptions=ExitExceptions(users=users)))
-    (tmp_path / "backup").write_bytes(seal(backed_up(tmp_path / "old"), PASSPHRASE))
+def run(command: Command, folder: Path, config: str) -> Result:
+    arguments = [str(folder / "backup"), "--config", str(folder / config), "--passphrase-file", "-"]
+    return CliRunner().invoke(command, arguments, input="häuser\n")
+
+
+def test_an_excepted_user_is_found_by_name_or_else_reported(tmp_path: Path) -> None:
+    write_exit_override(tmp_path / "old", ExitOverride(use=True, exceptions=ExitExceptions(users=(1, 734, 735, 736))))
+    saved = SavedSettings(origin=Origin({734: "nobody", 735: "no-such-user", 736: "root"}))
+    (tmp_path / "backup").write_bytes(seal(backed_up(tmp_path / "old"), PASSPHRASE, saved.encode()))
     (tmp_path / "node.yaml").write_text(f"stateDir: {tmp_path / 'new'}\n")
-    arguments = [str(tmp_path / "backup"), "--config", str(tmp_path / "node.yaml"), "--passphrase-file", "-"]
-    result = CliRunner().invoke(restore, arguments, input="häuser\n")
-    assert result.exit_code == 0, result.output
-    assert ("no longer bypass the exit node" in result.stderr) == bool(users)
-    assert all(f"user:{user}" in result.stderr for user in users)
+    said = run(restore, tmp_path, "node.yaml").stderr
+    assert re.findall(r"user:(\S+) no longer bypasses", said) == ["1", "no-such-user", "root"]
+    assert load_exit_override(tmp_path / "new")[0].exceptions.users == (pwd.getpwnam("nobody").pw_uid,)
+
+
+def test_the_settings_come_back_with_the_meshes_or_not_at_all(tmp_path: Path) -> None:
+    old, new, config = tmp_path / "old", tmp_path / "new", tmp_path / "new.yaml"
+    backed_up(old)
+    accepted = {"office.example": load(old).meshes[0].id}
+    write_accepted(old, accepted, 0o600)
+    (tmp_path / "old.yaml").write_text(f"stateDir: {old}\nruntimeDir: {tmp_path}/run\nremoteDevices: false\n")
+    (tmp_path / "old.yaml").chmod(0o600)
+    assert run(backup, tmp_path, "old.yaml").exit_code == 0
+
+    config.write_text(f"stateDir: {old}\n")
+    assert "already meshes" in str(run(restore, tmp_path, "new.yaml").exception)
+    assert config.read_text() == f"stateDir: {old}\n"
+
+    config.write_text(f"stateDir: {new}\n")
+    assert "differ from the backup: stateDir" in run(restore, tmp_path, "new.yaml").stderr
+    assert "\nremoteDevices: false\n" in config.read_text()
+    assert config.stat().st_mode & 0o777 == 0o600
+    assert read_accepted(new) == accepted
+
+
+def test_the_archive_of_a_daemon_cannot_supply_settings() -> None:
+    planted = SavedSettings(configuration="hostsFile: /etc/passwd").encode()
+    content = zlib.compress(b"archive") + planted
+    assert unseal_all(seal(content, PASSPHRASE), PASSPHRASE) == (content, b"")
+
+
+@pytest.mark.parametrize("name", ["node.yaml", "../renamed", "/renamed", "meshes/../notify.json", "exit.nft"])
+def test_an_archive_with_a_foreign_file_is_refused(tmp_path: Path, name: str) -> None:
+    planted = io.BytesIO()
+    with tarfile.open(fileobj=planted, mode="w") as tar:
+        tar.addfile(tarfile.TarInfo(name))
+    with pytest.raises(LocalError, match="unexpected files"):
+        restore_archive(tmp_path / "new", backed_up(tmp_path / "old") + planted.getvalue())
 
 
 def test_a_backup_is_restored_beside_the_keys_of_meshes_that_were_left(tmp_path: Path) -> None:

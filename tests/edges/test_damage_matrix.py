@@ -4,11 +4,16 @@ weaker. The manual names the exceptions."""
 from __future__ import annotations
 
 import re
+import shutil
+from contextlib import closing
+from pathlib import Path
 
 import pytest
 
 from scenarios.real.hosts import World
 from smeg.edges.disk import state_files as files
+from smeg.edges.disk.backup import restore_archive, write_archive
+from smeg.edges.disk.document_table import DocumentTable
 from tests.edges.damage_matrix import faults_by_cell
 from tests.edges.full_state import node_with_full_state
 from tests.helpers.child_calls import ROOT, call_on
@@ -26,6 +31,11 @@ EXCEPTIONS = {
     ("state.db-wal", "unreadable"): {"a cache is reported"},
 }
 
+LEFT_OUT_OF_BACKUPS = {
+    "state.db-wal", "lock", "last-host", "machine.json", "sysctls.json", "exit.nft", "exit.nft.lifted", "ended.json",
+    "endpoints", "api.token.sign-ins",
+}  # fmt: skip
+
 
 @pytest.fixture(scope="module")
 def node(world: World) -> Node:
@@ -38,6 +48,23 @@ def test_the_table_has_exactly_the_files_that_the_features_write(node: Node) -> 
     rows = {(name := str(path.relative_to(state))): files.find(name) for path in state.rglob("*") if path.is_file()}
     assert [name for name, row in rows.items() if row is None] == []
     assert {row for row in (*files.NODE_FILES, *files.MESH_FILES) if row.policy is not None} == set(rows.values())
+
+
+@pytest.mark.slow
+def test_a_backup_has_every_file_but_those_of_the_host_and_the_moment(node: Node, tmp_path: Path) -> None:
+    old, new = tmp_path / "old", tmp_path / "new"
+    shutil.copytree(node.host.folder / "state", old)
+    before = {path.relative_to(old): path.read_bytes() for path in old.rglob("*") if path.is_file()}
+    with closing(DocumentTable(old / files.DATABASE.name)) as documents:
+        restore_archive(new, write_archive(old, documents).read_bytes())
+
+    lost = {path.name for path in before if not (new / path).exists()}
+    changed = {
+        path.name for path, data in before.items() if path.name not in lost and (new / path).read_bytes() != data
+    }
+    # Loading a mesh deletes a staged key that `mesh.json` does not name.
+    assert lost - {"wireguard.key.next"} == LEFT_OUT_OF_BACKUPS
+    assert changed <= {"mesh.json", "state.db", "name", "backed-up"}
 
 
 @pytest.mark.slow

@@ -85,7 +85,7 @@ def use(settings: CliSettings, file: Path, passphrase_file: str | None) -> None:
     The node must be in the mesh. When you are done, run `smeg-cli root forget`.
     """
     ciphertext = backups.read_encrypted(file, "root export")
-    mesh, key = _parse_root_file(backups.decrypt_with_passphrase(ciphertext, passphrase_file), file)
+    mesh, key = _parse_root_file(backups.decrypt_with_passphrase(ciphertext, passphrase_file).content, file)
     result = settings.ask(ROOT_USE({"mesh": mesh, "root": key}))
     settings.ask(ROOT_EXPORTED({"mesh": mesh}))  # The file is a copy of the key, so `root forget` may delete it.
     show_done(settings, result, f"the root key of {result['mesh']} is on this node")

@@ -1,6 +1,7 @@
-"""Implements `smeg-cli backup` and `restore`, which save the state folder to one encrypted file and restore it.
+"""Implements `smeg-cli backup` and `restore`, which save the state and the settings to one encrypted file and back.
 
 A running daemon creates the archive itself, so that it is consistent. Otherwise the state folder is read directly.
+`saved_settings.py` handles everything outside that folder.
 `as_owner` runs a function as the daemon's user if that user owns the folder. Its `result` is the return type.
 """
 
@@ -15,14 +16,22 @@ from typing import Any, NamedTuple
 
 import click
 
+from smeg.cli.daemon.saved_settings import (
+    decode_settings,
+    merge_config,
+    restore_other_settings,
+    save_settings,
+    write_merged_config,
+)
 from smeg.cli.parameters import FILE, config_option
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.client.configuring import load_config
+from smeg.client.configuring import config_from_text, load_config
+from smeg.client.portable_settings import Origin
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN
 from smeg.documents.keys import Secret
-from smeg.edges.disk.backup import restore_archive
-from smeg.edges.disk.backup_encryption import check_integrity, seal, unseal
+from smeg.edges.disk.backup import excepted_users_in, refuse_meshes, restore_archive
+from smeg.edges.disk.backup_encryption import Unsealed, check_integrity, seal, unseal_all
 from smeg.edges.disk.copied_state import set_aside
 from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.disk.lock import StateLock
@@ -33,7 +42,6 @@ from smeg.edges.system.listeners import listener_at
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.edges.system.userspace_mode import has_own_daemon
 from smeg.errors import LocalError
-from smeg.model.routes.exit_choice import ExitExceptions
 from smeg.util.text_decoding import decode
 
 _MAX_PASSPHRASE_BYTES = 4096
@@ -48,7 +56,6 @@ passphrase_option = click.option(
 class _Restored(NamedTuple):
     meshes: tuple[str, ...]
     old_state: str | None  # The folder to which `--replace` has moved it.
-    dropped_users: tuple[int, ...]  # The ids that no longer bypass the exit node.
 
 
 @click.command()
@@ -57,7 +64,7 @@ class _Restored(NamedTuple):
 @config_option
 @with_settings
 def backup(settings: CliSettings, file: Path, passphrase_file: str | None, config_file: Path | None) -> None:
-    """Save the keys and meshes of this node in an encrypted file.
+    """Save the keys, meshes and settings of this node in an encrypted file.
 
     smeg-node can keep running. Keep FILE on another machine: if the last admin key of a mesh is lost, nobody can invite
     or evict. `smeg-cli restore FILE` restores the backup.
@@ -65,11 +72,14 @@ def backup(settings: CliSettings, file: Path, passphrase_file: str | None, confi
     with new_file(file, PRIVATE) as write:
         passphrase = read_passphrase(passphrase_file, confirm=True)
         with state_archive(settings, config_file) as (archive, confirm_written):
-            write(seal(archive, passphrase))
+            saved = save_settings(config_file, archive)
+            write(seal(archive, passphrase, saved.encode()))
             with suppress(LocalError):
                 # If this fails the backup is still complete, but `status` keeps asking for one.
                 confirm_written()
     show_done(settings, {"file": str(file), "changed": True}, f"the backup is in {file}; keep it on another machine")
+    if saved.configuration is None and settings.machine_format is None:
+        report("note", "there is no configuration file at the default path; if smeg-node uses one, add --config")
 
 
 @click.command()
@@ -81,35 +91,63 @@ def backup(settings: CliSettings, file: Path, passphrase_file: str | None, confi
 def restore(
     settings: CliSettings, file: Path, replace: bool, passphrase_file: str | None, config_file: Path | None
 ) -> None:
-    """Restore the keys and meshes from a backup.
+    """Restore the keys, meshes and settings from a backup.
 
     Stop smeg-node first. Without --replace, its state folder must not contain a mesh. This machine takes over the
     identity in the backup, so the original machine must no longer run smeg-node.
+
+    Existing settings stay. Hooks, and paths and addresses that this machine lacks, come back commented out.
     """
     ciphertext = read_encrypted(file, "backup")
     folder = load_config(config_file).state_dir
     # Probe the lock, so that a running daemon is reported before the user types the passphrase.
     as_owner(folder, lambda: _lock(folder).close(), result=object)
-    archive = decrypt_with_passphrase(ciphertext, passphrase_file)
-    names, old_state, dropped_users = as_owner(folder, lambda: _restore(folder, archive, replace), _Restored)
+    archive, supplement = decrypt_with_passphrase(ciphertext, passphrase_file)
+    saved = decode_settings(supplement)
+    config = merge_config(config_file, saved, archive)
+    folder = config_from_text(config.path, config.merged.text).state_dir
+    user_ids, dropped_users = _map_users(excepted_users_in(archive), saved.origin)
+
+    if not replace:
+        as_owner(folder, lambda: refuse_meshes(folder), result=object)
+    # The configuration comes first, so that a failure never leaves meshes without guards such as the kill switch.
+    write_merged_config(config, saved)
+    names, old_state = as_owner(folder, lambda: _restore(folder, archive, replace, user_ids), _Restored)
+    not_restored = [f"{user} no longer bypasses the exit node: {reason}" for user, reason in dropped_users.items()]
+    not_restored += restore_other_settings(saved, config.path.parent, folder)
     result = {
         "meshes": list(names),
         "folder": str(folder),
         "set_aside": old_state,
-        "dropped_exceptions": ExitExceptions(users=dropped_users).texts(),
+        "dropped_exceptions": list(dropped_users),
+        "configuration": str(config.path),
+        "differing_keys": config.merged.differing,
+        "commented_out": config.merged.commented_out,
+        "not_restored": not_restored,
         "changed": True,
     }
     settings.show(result, _show_restored)
 
 
-def _restore(folder: Path, archive: bytes, replace: bool) -> _Restored:
+def _map_users(excepted: tuple[int, ...], origin: Origin) -> tuple[dict[int, int], dict[str, str]]:
+    """The id that each excepted user has on this host, and for those without one the reason."""
+    new_ids = {}
+    dropped = {}
+    for user in excepted:
+        try:
+            new_ids[user] = origin.excepted_id(user)
+        except ValueError as error:
+            dropped[origin.user_text(user)] = str(error)
+    return new_ids, dropped
+
+
+def _restore(folder: Path, archive: bytes, replace: bool, user_ids: Mapping[int, int]) -> _Restored:
     """Unpack a backup."""
     moved: list[Path] = []  # `restore_archive` calls the lambda only if there are meshes to move.
     make_room = (lambda: moved.append(set_aside(folder))) if replace else None
-    dropped_users: list[int] = []
     with closing(_lock(folder)):
-        names = restore_archive(folder, archive, make_room, dropped_users.extend)
-    return _Restored(names, str(moved[0]) if moved else None, tuple(dropped_users))
+        names = restore_archive(folder, archive, make_room, user_ids)
+    return _Restored(names, str(moved[0]) if moved else None)
 
 
 def _lock(folder: Path) -> StateLock:
@@ -131,16 +169,14 @@ def _show_restored(result: Mapping[str, Any]) -> None:
         report("note", f"the previous keys and meshes are in {result['set_aside']}")
         lost = "rules, tags, DNS records, token cancellations and evictions"
         report("warning", f"{lost} from after the backup are lost, unless another member has them")
-    if dropped := ", ".join(result["dropped_exceptions"]):
-        report("warning", f"these no longer bypass the exit node, because user ids differ between machines: {dropped}")
-        report("hint", "once smeg-node runs, repeat the whole `smeg-cli exit use` command, with `--except user:NAME`")
-    report("note", "backups have no webhooks, so repeat `smeg-cli notify add` if this machine sent alerts")
-    if os.geteuid() == 0 or has_own_daemon():
-        report("hint", "start smeg-node with `smeg-cli up`")
-    else:
-        report(
-            "hint", "start smeg-node with `smeg-cli up --userspace`; add --publish and --forward, which backups lack"
-        )
+    if differing := ", ".join(result["differing_keys"]):
+        report("warning", f"{result['configuration']} keeps its own values, which differ from the backup: {differing}")
+    for key, reason in result["commented_out"].items():
+        report("warning", f"{key} is commented out in {result['configuration']}: {reason}")
+    for sentence in result["not_restored"]:
+        report("warning", sentence)
+    option = "" if os.geteuid() == 0 or has_own_daemon() else " --userspace"
+    report("hint", f"start smeg-node with `smeg-cli up{option}`")
 
 
 @contextmanager
@@ -205,17 +241,17 @@ def read_encrypted(file: Path, command: str) -> bytes:
     return ciphertext
 
 
-def decrypt_with_passphrase(ciphertext: bytes, passphrase_file: str | None) -> bytes:
+def decrypt_with_passphrase(ciphertext: bytes, passphrase_file: str | None) -> Unsealed:
     """Decrypt a file's contents, and prompt again after a wrong passphrase. Raises `LocalError`."""
     retries = _MAX_PASSPHRASE_PROMPTS - 1 if passphrase_file is None else 0
     for _ in range(retries):
         try:
-            return unseal(ciphertext, read_passphrase(passphrase_file, confirm=False))
+            return unseal_all(ciphertext, read_passphrase(passphrase_file, confirm=False))
         except LocalError as error:
             if error.problem.code != "wrong-passphrase":
                 raise
             report("error", error.problem.message)
-    return unseal(ciphertext, read_passphrase(passphrase_file, confirm=False))
+    return unseal_all(ciphertext, read_passphrase(passphrase_file, confirm=False))
 
 
 def read_passphrase(passphrase_file: str | None, confirm: bool) -> Secret:

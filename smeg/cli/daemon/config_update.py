@@ -1,4 +1,4 @@
-"""Writes the options of `smeg-cli up` into the local daemon's configuration file, atomically and under a lock."""
+"""Writes the local daemon's configuration file for `smeg-cli up` and `restore`, atomically and under a lock."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from smeg.client.polling import poll_for
 from smeg.commands.values import MeshName
 from smeg.config.configuration import Config, parse
 from smeg.config.editing import with_keys, with_mesh_key
+from smeg.config.reading import read
 from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.dns.host_resolver import is_system_resolver
 from smeg.edges.system.daemon_user import belongs_to_daemon, trusted_config_files
@@ -46,30 +47,57 @@ def update_config(values: Mapping[str, object], mesh: MeshName | None = None) ->
     Also creates the configured hosts file if it is missing, because under systemd smeg-node can only change a file that
     exists. A configuration without settings is not created, so a read-only `/etc` is no error then.
     """
-    files = trusted_config_files(root=os.geteuid() == 0)
-    default_file = files[0]
-    existing = filter(os.path.exists, files)
-    writable = filter(can_write, files)
-    path = next(existing, None) or next(writable, default_file)
-
+    path = config_path()
     text, config = _updated_text(path, values, mesh)
-    is_trusted = not belongs_to_daemon(path)  # The daemon's user must not choose where root writes.
-    if is_trusted and config.hosts_file and not os.path.exists(config.hosts_file):
-        _write_atomically(Path(config.hosts_file), _NEW_HOSTS)
+    _create_hosts_file(path, config)
     if text is None:
         return False
 
-    if path != default_file and not os.path.exists(path):
-        # The fallback file is in the state folder, which smeg-node refuses if other users can read it.
-        ensure_private_folder(path.parent)
-    if is_trusted and os.path.exists(path):
-        path = path.resolve()  # The rename would otherwise replace a symlink instead of its target.
+    path = _prepare_writing(path)
     with _locked_folder_of(path):
         # Another `smeg-cli up` may have changed the file meanwhile.
         text, _ = _updated_text(path, values, mesh)
         if text is not None:
             _write_atomically(path, text)
     return text is not None
+
+
+def config_path() -> Path:
+    """The configuration file that exists, or else the first one that can be created."""
+    files = trusted_config_files(root=os.geteuid() == 0)
+    return next(filter(os.path.exists, files), None) or next(filter(can_write, files), files[0])
+
+
+def write_config(path: Path, text: str, widest_mode: int) -> None:
+    """Replace or create a file, and remove any access by others that `widest_mode` lacks. Raises `LocalError`."""
+    path = _prepare_writing(path)
+    with _locked_folder_of(path):
+        _write_atomically(path, text, widest_mode | 0o700)
+
+
+def with_name_resolution(text: str) -> str:
+    """For a file from another machine: if `up` chose systemd-resolved there, add what it would choose here."""
+    relies_on_resolved = _DNS_SETTING in text and "hostsFile" not in read(text).lines
+    if relies_on_resolved and _name_resolution_setting() == _HOSTS_SETTING:
+        return text.replace(_DNS_SETTING, _DNS_SETTING + _HOSTS_SETTING)
+    return text
+
+
+def _create_hosts_file(path: Path, config: Config) -> None:
+    is_trusted = not belongs_to_daemon(path)  # The daemon's user must not choose where root writes.
+    if is_trusted and config.hosts_file and not os.path.exists(config.hosts_file):
+        _write_atomically(Path(config.hosts_file), _NEW_HOSTS)
+
+
+def _prepare_writing(path: Path) -> Path:
+    """Returns the path to write to."""
+    if not os.path.exists(path):
+        if path in trusted_config_files(root=os.geteuid() == 0)[1:]:
+            # The fallback file is in the state folder, which smeg-node refuses if other users can read it.
+            ensure_private_folder(path.parent)
+        return path
+    # The rename would otherwise replace a symlink instead of its target.
+    return path if belongs_to_daemon(path) else path.resolve()
 
 
 def _updated_text(path: Path, values: Mapping[str, object], mesh: MeshName | None) -> tuple[str | None, Config]:
@@ -146,13 +174,13 @@ def _name_resolution_setting() -> str:
     return _HOSTS_SETTING if can_write(Path("/etc/hosts")) else ""
 
 
-def _write_atomically(path: Path, text: str) -> None:
+def _write_atomically(path: Path, text: str, widest_mode: int = 0o777) -> None:
     """Replace a file by a rename, and keep its mode and, where permitted, its owner and group. Raises `LocalError`."""
     new = path.with_name(f".{path.name}.new")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         old = path.stat() if path.exists() else None
-        mode = old.st_mode & 0o777 if old is not None else 0o644
+        mode = (old.st_mode if old is not None else 0o644) & widest_mode
         new.unlink(missing_ok=True)  # A leftover may be a link to another file.
         with open(new, "x", opener=lambda name, flags: os.open(name, flags, mode)) as file:
             if old is not None:

@@ -1,4 +1,4 @@
-"""Backs up and restores the state folder as one tar archive: the keys, each mesh's `mesh.json`, and the database.
+"""Backs up and restores the state folder as a tar archive. `state_files.py` lists the files that are left out.
 
 `smeg-cli backup` has the running daemon call `write_archive`, and encrypts the result (`backup_encryption.py`).
 `smeg-cli restore` decrypts it, and calls `restore_archive` while no daemon runs. Each restored mesh is marked as stale,
@@ -16,19 +16,21 @@ import os
 import re
 import tarfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, suppress
+from itertools import filterfalse
 from pathlib import Path
 from shutil import rmtree
 from typing import NamedTuple
 
 from smeg.crdt.persisted_state import documents_mentioning, load_persisted_state
+from smeg.documents.addresses import MESH_ID
 from smeg.documents.keys import node_key
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk import state_files
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
 from smeg.edges.disk.ended_meshes import clear_ended_meshes
-from smeg.edges.disk.exit_override import forget_excepted_users
+from smeg.edges.disk.exit_override import map_excepted_users, parse_exit_override
 from smeg.edges.disk.files import (
     PRIVATE_FILE,
     append_suffix,
@@ -43,13 +45,15 @@ from smeg.edges.disk.machine_file import forget_machine
 from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, MeshFolder, is_folder_of_left_mesh
 from smeg.edges.disk.restored_name import write_restored_name
-from smeg.edges.disk.state_files import DESCRIPTION, IDENTITY_KEY, MESHES
+from smeg.edges.disk.state_files import DESCRIPTION, EXIT, IDENTITY_KEY, MESHES
 from smeg.errors import LocalError, RemoteError
 from smeg.util.replacing import replace
 
 STAGING_FOLDER = ".restoring"
 COMMITTED_FOLDER = ".restored"
 _MESH_FOLDER = re.compile(r"[a-z0-9][a-z0-9.-]{0,79}")
+_FIRST_PART = re.compile(r".*\.key(\.next)?|api\.token|(.*/)?(exit|shares|mesh|manifest|devices)\.json")
+"""The files that 1.9.0 accepts. The others follow as a second tar archive, which it does not read."""
 
 
 class _RestoredMesh(NamedTuple):
@@ -72,14 +76,15 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
         try:
             documents.copy(database)
             descriptor = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE_FILE)
-            with open(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w") as tar:
-                for path in sorted(folder.rglob("*")):
-                    name = str(path.relative_to(folder))
-                    if name == DATABASE or not _is_archived(name):
-                        continue  # The database is in use, so its copy is added below instead.
-                    if path.is_file() and not path.is_symlink():
-                        tar.add(path, name)
-                tar.add(database, DATABASE)
+            names = sorted(_archived_files(folder))
+            with open(descriptor, "wb") as file:
+                with tarfile.open(fileobj=file, mode="w") as tar:
+                    for name in filter(_FIRST_PART.fullmatch, names):
+                        tar.add(folder / name, name)
+                    tar.add(database, DATABASE)
+                with tarfile.open(fileobj=file, mode="w") as tar:
+                    for name in filterfalse(_FIRST_PART.fullmatch, names):
+                        tar.add(folder / name, name)
         except BaseException:
             target.unlink(missing_ok=True)
             raise
@@ -88,25 +93,56 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
     return target
 
 
-def restore_archive(
-    folder: Path,
-    archive: bytes,
-    make_room: Callable[[], object] | None = None,
-    on_dropped_users: Callable[[tuple[int, ...]], object] | None = None,
-) -> tuple[str, ...]:
-    """Restore an archive into a folder that has no meshes. Returns the names of the restored meshes. The folders of
-    meshes that this node has left stay, because they hold root or admin keys. If there are meshes, `make_room` is
-    called after the unpacking, and has to move them away. `on_dropped_users` gets the ids of the users that no longer
-    bypass the exit node.
+def _archived_files(folder: Path) -> Iterator[str]:
+    """Without the database, which is in use and has to be copied."""
+    for path in folder.rglob("*"):
+        name = str(path.relative_to(folder))
+        if name != DATABASE and _is_archived(name) and path.is_file() and not path.is_symlink():
+            yield name
 
-    The caller must hold the folder's lock. Raises `LocalError`: `has-meshes`, `backup-damaged`, `store-failed`."""
-    has_meshes = any(not is_folder_of_left_mesh(file.parent.name) for file in (folder / MESHES).glob("*/*"))
-    if has_meshes and make_room is None:
+
+def meshes_in(archive: bytes) -> set[str]:
+    """The ids of the meshes. Raises `LocalError` (`backup-damaged`)."""
+    folders = (Path(name).parent.name for name, _ in _files_in(archive))
+    return set(filter(MESH_ID.fullmatch, folders))
+
+
+def excepted_users_in(archive: bytes) -> tuple[int, ...]:
+    """The ids of the users who bypass the exit node. Raises `LocalError` (`backup-damaged`)."""
+    try:
+        return parse_exit_override(dict(_files_in(archive))[EXIT.name]).exceptions.users
+    except (KeyError, ValueError):
+        return ()  # The daemon reports a damaged file.
+
+
+def refuse_meshes(folder: Path) -> None:
+    """Raises `LocalError` (`has-meshes`) if a restore would have to move meshes away."""
+    if _has_meshes(folder):
         hint = (
             "if they are not needed, leave each with `smeg-cli leave-mesh` while smeg-node runs; or add --replace, "
             "which sets them aside; or give a configuration with another stateDir (--config)"
         )
         raise LocalError("has-meshes", f"there are already meshes in {folder}", hint)
+
+
+def _has_meshes(folder: Path) -> bool:
+    return any(not is_folder_of_left_mesh(file.parent.name) for file in (folder / MESHES).glob("*/*"))
+
+
+def restore_archive(
+    folder: Path,
+    archive: bytes,
+    make_room: Callable[[], object] | None = None,
+    user_ids: Mapping[int, int] | None = None,
+) -> tuple[str, ...]:
+    """Restore an archive into a folder that has no meshes. Returns the names of the restored meshes. The folders of
+    meshes that this node has left stay, because they hold root or admin keys. If there are meshes, `make_room` is
+    called after the unpacking, and has to move them away. `user_ids` maps the ids of the users who still bypass the
+    exit node to their ids on this host.
+
+    The caller must hold the folder's lock. Raises `LocalError`: `has-meshes`, `backup-damaged`, `store-failed`."""
+    if make_room is None:
+        refuse_meshes(folder)
     staged = folder / STAGING_FOLDER
     with store_errors(f"restore the state in {folder}"):
         _remove_folder(staged)
@@ -115,8 +151,8 @@ def restore_archive(
             meshes = _mark_restored(staged)
             node_name = next((mesh.node_name for mesh in meshes if mesh.node_name), "")
             write_restored_name(staged, node_name)
-            dropped_users = forget_excepted_users(staged)
-            if has_meshes and make_room is not None:
+            map_excepted_users(staged, user_ids or {})
+            if make_room is not None and _has_meshes(folder):
                 make_room()
             os.rename(staged, folder / COMMITTED_FOLDER)
         except BaseException:
@@ -125,8 +161,6 @@ def restore_archive(
             raise
         sync_folder(folder)
     finish_restore(folder)
-    if on_dropped_users is not None:
-        on_dropped_users(dropped_users)
     return tuple(mesh.name for mesh in meshes)
 
 
@@ -169,16 +203,22 @@ def _unused_path(path: Path) -> Path:
 def _unpack(archive: bytes, folder: Path) -> None:
     ensure_private_folder(folder)
     ensure_private_folder(folder / MESHES)
+    for name, content in _files_in(archive):
+        path = folder / name
+        if path.parent != folder:
+            ensure_private_folder(path.parent)
+        write_file(path, content, PRIVATE_FILE)
+
+
+def _files_in(archive: bytes) -> Iterator[tuple[str, bytes]]:
     try:
-        with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
+        with tarfile.open(fileobj=io.BytesIO(archive), mode="r:", ignore_zeros=True) as tar:
             for member in tar:
-                content = tar.extractfile(member)
+                is_plain_file = member.isfile() and not member.issparse()
+                content = tar.extractfile(member) if is_plain_file else None
                 if content is None or not _is_archived(member.name):
                     raise LocalError("backup-damaged", "the backup contains unexpected files", "use another one")
-                path = folder / member.name
-                if path.parent != folder:
-                    ensure_private_folder(path.parent)
-                write_file(path, content.read(), PRIVATE_FILE)
+                yield member.name, content.read()
     except tarfile.TarError as error:
         raise LocalError("backup-damaged", f"the backup cannot be unpacked: {error}", "use another one") from error
 

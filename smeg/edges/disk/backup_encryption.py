@@ -2,6 +2,8 @@
 
 The format is an ASCII header line with the version and the scrypt parameters, the nonce, the ciphertext, and a BLAKE2b
 digest. The digest distinguishes a damaged file from a wrong passphrase.
+
+The plaintext is the content as a zlib stream, and then the supplement. So no content can pass for a supplement.
 """
 
 from __future__ import annotations
@@ -10,6 +12,7 @@ import os
 import re
 import zlib
 from hashlib import blake2b
+from typing import NamedTuple
 from unicodedata import normalize
 
 from cryptography.exceptions import InvalidTag
@@ -34,17 +37,27 @@ _HEADER = re.compile(rb"smegmesh backup (\d{1,9})\b([^\n]{0,200})\n")
 _SCRYPT_PARAMETERS = re.compile(rb" scrypt (\d{1,10}) (\d{1,4}) (\d{1,4}) ([0-9a-f]{32})")
 
 
-def seal(content: bytes, passphrase: Secret) -> bytes:
+class Unsealed(NamedTuple):
+    content: bytes
+    supplement: bytes
+
+
+def seal(content: bytes, passphrase: Secret, supplement: bytes = b"") -> bytes:
     """`passphrase` is UTF-8."""
     salt = os.urandom(_SALT_BYTES)
     nonce = os.urandom(_NONCE_BYTES)
     header = f"smegmesh backup {VERSION} scrypt {COST} {BLOCKS} {PARALLEL} {salt.hex()}\n".encode()
     key = _derive_key(passphrase, salt, COST, BLOCKS, PARALLEL)
-    sealed = header + nonce + ChaCha20Poly1305(key).encrypt(nonce, zlib.compress(content), header)
+    sealed = header + nonce + ChaCha20Poly1305(key).encrypt(nonce, zlib.compress(content) + supplement, header)
     return sealed + _digest(sealed)
 
 
 def unseal(sealed: bytes, passphrase: Secret) -> bytes:
+    """Like `unseal_all`, for the content alone."""
+    return unseal_all(sealed, passphrase).content
+
+
+def unseal_all(sealed: bytes, passphrase: Secret) -> Unsealed:
     """The inverse of `seal`. Raises the `LocalError`s of `check_integrity`, and `wrong-passphrase`."""
     check_integrity(sealed)
     header = _HEADER.match(sealed)
@@ -64,9 +77,11 @@ def unseal(sealed: bytes, passphrase: Secret) -> bytes:
 
     key = _derive_key(passphrase, salt, cost, blocks, parallel)
     try:
-        return zlib.decompress(ChaCha20Poly1305(key).decrypt(nonce, encrypted, header[0]))
+        plaintext = ChaCha20Poly1305(key).decrypt(nonce, encrypted, header[0])
     except InvalidTag:
         raise LocalError("wrong-passphrase", "wrong passphrase", "try again") from None
+    stream = zlib.decompressobj()
+    return Unsealed(stream.decompress(plaintext), stream.unused_data)
 
 
 def check_integrity(sealed: bytes) -> None:

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import asdict
 from ipaddress import ip_network
 from pathlib import Path
@@ -29,17 +30,17 @@ def write_exit_override(folder: Path, override: ExitOverride) -> None:
     save(folder, EXIT, parse_exit_override, encode_exit_override(override))
 
 
-def forget_excepted_users(folder: Path) -> tuple[int, ...]:
-    """For a restored backup: on another host, the same ids would let other users bypass the kill switch. Returns the
-    ids. Raises `LocalError`."""
+def map_excepted_users(folder: Path, new_ids: Mapping[int, int]) -> None:
+    """For a restored backup: on another host, the same ids would let other users bypass the kill switch. A user without
+    a new id is dropped. Raises `LocalError`."""
     try:
         override = parse_exit_override((folder / EXIT.name).read_bytes())
     except (FileNotFoundError, ValueError):
-        return ()  # The daemon reports a damaged file.
+        return  # The daemon reports a damaged file.
     if override.exceptions.users:
-        networks_only = ExitExceptions(override.exceptions.networks)
-        write_exit_override(folder, replace(override, exceptions=networks_only))
-    return override.exceptions.users
+        users = sorted({new_ids[user] for user in override.exceptions.users if user in new_ids})
+        exceptions = ExitExceptions(override.exceptions.networks, tuple(users))
+        write_exit_override(folder, replace(override, exceptions=exceptions))
 
 
 def encode_exit_override(override: ExitOverride) -> bytes:

@@ -51,7 +51,8 @@ class StateFile(Struct, frozen=True):
     """None for a copy that smegmesh never reads."""
     contents: str
     """For the manual."""
-    in_backup: bool = False
+    in_backup: bool = True
+    """False for a file that belongs to the host or the moment, or that would bring back an ended session."""
     problem: ProblemKind = STATE_FILE_DAMAGED
     remedy: str = DEFAULT_REMEDY
     """Selects the hint of `problem`."""
@@ -64,7 +65,7 @@ class StateFile(Struct, frozen=True):
 
 
 def _key(name: str, policy: Policy, contents: str, remedy: str, problem: ProblemKind = KEY_FILE_DAMAGED) -> StateFile:
-    return StateFile(name, Format.KEY, policy, contents, in_backup=True, problem=problem, remedy=remedy)
+    return StateFile(name, Format.KEY, policy, contents, problem=problem, remedy=remedy)
 
 
 # fmt: off
@@ -72,39 +73,46 @@ NODE_FILES = (
     IDENTITY_KEY := _key("identity.key", Policy.IDENTITY, "The node's Ed25519 identity.", "node"),
     CURVE_KEY := _key("curve.key", Policy.IDENTITY, "The node's key for gossip.", "node"),
     DATABASE := StateFile(
-        "state.db", Format.SQLITE, Policy.GUARD, "All signed documents.", in_backup=True, remedy="database"),
+        "state.db", Format.SQLITE, Policy.GUARD, "All signed documents.", remedy="database"),
     DATABASE_LOG := StateFile(
         "state.db-wal", Format.SQLITE, Policy.CACHE,
-        "The write-ahead log. A change is confirmed only after it has been copied into `state.db`.", remedy="database"),
-    LOCK := StateFile("lock", Format.TEXT, Policy.CACHE, "The running daemon's lock.", never_follows_links=True),
-    LAST_HOST := StateFile("last-host", Format.TEXT, Policy.CACHE, "The boot and network namespace of the last start."),
+        "The write-ahead log. A change is confirmed only after it has been copied into `state.db`.", remedy="database",
+        in_backup=False),
+    LOCK := StateFile(
+        "lock", Format.TEXT, Policy.CACHE, "The running daemon's lock.", never_follows_links=True, in_backup=False),
+    LAST_HOST := StateFile(
+        "last-host", Format.TEXT, Policy.CACHE, "The boot and network namespace of the last start.", in_backup=False),
     MACHINE := StateFile(
         "machine.json", Format.JSON, Policy.CACHE,
         "The host name and a hash of the machine id, by which a clone is told from its original.", in_backup=False),
     STAYS_OUT := StateFile(
         "stays-out.*", Format.MARKER, Policy.SETTING,
         "Prevents rejoining the mesh with this id by a configured token."),
-    ENDED := StateFile("ended.json", Format.JSON, Policy.SETTING, "The meshes from which this node was evicted."),
+    ENDED := StateFile(
+        "ended.json", Format.JSON, Policy.SETTING, "The meshes from which this node was evicted.", in_backup=False),
     API_TOKEN := StateFile(
         "api.token", Format.TEXT, Policy.GUARD, "The token of a `smeg-api` that was started by hand.",
-        in_backup=True, never_follows_links=True),
+        never_follows_links=True),
     SIGN_INS := StateFile(
-        "api.token.sign-ins", Format.JSON, Policy.SETTING, "Its browser sessions.", never_follows_links=True),
+        "api.token.sign-ins", Format.JSON, Policy.SETTING, "Its browser sessions.", never_follows_links=True,
+        in_backup=False),
     PROXY_PASSWORD := StateFile(
         "proxy-password", Format.TEXT, Policy.SETTING, "The password from `up --proxy`.", remedy="proxy"),
     RENAMED := StateFile("renamed", Format.TEXT, Policy.SETTING, "The node's name after `rename`.", remedy="name"),
     RESTORED_NAME := StateFile(
-        "name", Format.TEXT, Policy.SETTING, "The node's name after a restore on another host.", remedy="name"),
+        "name", Format.TEXT, Policy.SETTING, "The node's name after a restore on another host.", remedy="name",
+        in_backup=False),
     EXIT := StateFile(
-        "exit.json", Format.JSON, Policy.GUARD, "The settings from `exit`.", in_backup=True, remedy="exit"),
+        "exit.json", Format.JSON, Policy.GUARD, "The settings from `exit`.", remedy="exit"),
     KILL_SWITCH := StateFile(
         "exit.nft", Format.NFT, Policy.GUARD,
-        "The kill switch that is loaded at boot. Its first line is a comment that repeats `exit.json`.", remedy="exit"),
+        "The kill switch that is loaded at boot. Its first line is a comment that repeats `exit.json`.", remedy="exit",
+        in_backup=False),
     LIFTED_KILL_SWITCH := StateFile(
-        "exit.nft.lifted", Format.NFT, Policy.GUARD, "The same after `down --direct`.", remedy="exit"),
+        "exit.nft.lifted", Format.NFT, Policy.GUARD, "The same after `down --direct`.", remedy="exit", in_backup=False),
     SHARES := StateFile(
         "shares.json", Format.JSON, Policy.SETTING, "The settings from `share` and `ipv4`.",
-        in_backup=True, remedy="shares"),
+        remedy="shares"),
     ACCEPTED_NAMES := StateFile(
         "accepted-names", Format.TEXT, Policy.SETTING,
         "The domains from `name accept`. The system service keeps it beside its configuration.", remedy="domains"),
@@ -116,24 +124,27 @@ NODE_FILES = (
         remedy="short_names"),
     SYSCTLS := StateFile(
         "sysctls.json", Format.JSON, Policy.GUARD,
-        "The former values of the sysctls that were changed since the boot. `/run` has a copy.", remedy="sysctls"),
-    StateFile("state.db.version-*", Format.SQLITE, None, "The database before a migration."),
-    DAMAGED_COPY := StateFile("*.damaged-*", Format.TEXT, None, "The last five damaged versions of a file."),
+        "The former values of the sysctls that were changed since the boot. `/run` has a copy.", remedy="sysctls",
+        in_backup=False),
+    StateFile("state.db.version-*", Format.SQLITE, None, "The database before a migration.", in_backup=False),
+    DAMAGED_COPY := StateFile(
+        "*.damaged-*", Format.TEXT, None, "The last five damaged versions of a file.", in_backup=False),
     OLD_STATE := StateFile(
-        "copy-*", Format.FOLDER, None, "The state from before `restore --replace`, or from the time as a clone."),
+        "copy-*", Format.FOLDER, None, "The state from before `restore --replace`, or from the time as a clone.",
+        in_backup=False),
 )
 MESH_FILES = (
     DESCRIPTION := StateFile(
         "mesh.json", Format.JSON, Policy.IDENTITY,
         "The mesh's name, public root key and interface, this node's certificates and devices, and some peers' "
-        "endpoints.", in_backup=True, problem=MESH_DAMAGED, remedy="file"),
+        "endpoints.", problem=MESH_DAMAGED, remedy="file"),
     MANIFEST := StateFile(
         "manifest.json", Format.JSON, Policy.GUARD,
         "The admin documents that the database must contain, so that a loss is noticed.",
-        in_backup=True, remedy="unreadable_manifest"),
+        remedy="unreadable_manifest"),
     UNLISTED_DEVICES := StateFile(
         "devices.json", Format.JSON, Policy.SETTING,
-        "A copy of a peer's unlisted devices, in case `mesh.json` lacks them.", in_backup=True, remedy="devices"),
+        "A copy of a peer's unlisted devices, in case `mesh.json` lacks them.", remedy="devices"),
     WIREGUARD_KEY := _key("wireguard.key", Policy.IDENTITY, "The WireGuard key.", "file", MESH_DAMAGED),
     PLANNED_KEY := _key("planned.key", Policy.SETTING, "The next WireGuard key during a rotation.", "rotation"),
     FORMER_KEY := _key("former.key", Policy.SETTING, "The previous WireGuard key during a rotation.", "rotation"),
@@ -144,9 +155,9 @@ MESH_FILES = (
     ALERTS := StateFile(
         "notify.json", Format.JSON, Policy.SETTING,
         "The webhook from `notify add`, and the members that were reported as offline.", remedy="alerts"),
-    ENDPOINTS := StateFile("endpoints", Format.TEXT, Policy.CACHE, "The endpoints that have worked."),
+    ENDPOINTS := StateFile("endpoints", Format.TEXT, Policy.CACHE, "The endpoints that have worked.", in_backup=False),
     BACKED_UP := StateFile("backed-up", Format.MARKER, Policy.CACHE, "The keys are in a backup.",
-                           never_follows_links=True),
+                           never_follows_links=True, in_backup=False),
     ROOT_EXPORTED := StateFile("root-exported", Format.MARKER, Policy.CACHE, "The root key was exported.",
                                never_follows_links=True),
     DAMAGED_COPY,
