@@ -96,8 +96,10 @@ COMMANDS = {
         CommandEntry("config", "daemon.config", "Create or check the configuration file of smeg-node."),
         CommandEntry("reload", "daemon.config", "Apply a changed configuration without dropping tunnels."),
         CommandEntry("upgrade", "over_ssh.upgrade", "Upgrade other members to this machine's version, over ssh."),
-        CommandEntry("backup", "daemon.backups", "Save the keys and meshes of this node in an encrypted file."),
-        CommandEntry("restore", "daemon.backups", "Restore the keys and meshes from a backup."),
+        CommandEntry(
+            "backup", "daemon.backups", "Save the keys, meshes and settings of this node in an encrypted file."
+        ),
+        CommandEntry("restore", "daemon.backups", "Restore the keys, meshes and settings from a backup."),
         CommandEntry("accept-loss", "membership.meshes", "Continue without the data that a damaged database has lost."),
     ),
     "Shell": (

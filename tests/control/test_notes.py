@@ -52,7 +52,7 @@ def test_with_a_second_admin_only_the_root_key_gets_a_note() -> None:
     assert note.message == "the root key of home exists only on this machine; if it is lost, nobody can add admins"
 
 
-def test_a_name_shared_with_a_living_member_gets_a_note() -> None:
+def test_a_shared_name_gets_a_note_and_an_offline_holder_is_offered_to_forget() -> None:
     mesh = MadeMesh("home")
     one, two, three = (mesh.founder(label, serial=number) for number, label in enumerate(("a", "b", "c"), 1))
     store = NodeStore(mesh.id)
@@ -61,7 +61,8 @@ def test_a_name_shared_with_a_living_member_gets_a_note() -> None:
     view = MeshView(mesh.id, "home", members=m.MembersChanged(mesh.id, store.members))
     assert [len(duplicate_name_notes(view, node.key)) for node in (one, two, three)] == [1, 1, 0]
     view.liveness = m.LivenessChanged(mesh.id, None, frozenset({two.key}))
-    assert duplicate_name_notes(view, one.key) == [], "a machine that was installed again may have its old name"
+    (note,) = duplicate_name_notes(view, one.key)
+    assert "smeg-cli forget home" in note.hint
 
 
 def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:

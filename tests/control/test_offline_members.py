@@ -149,6 +149,6 @@ def test_the_note_about_a_rebuilt_machine_advises_to_forget_the_old_one(own) -> 
     board, nas, (label, body) = household(own, renamed={"bob": "nas"}), NODES["nas"], OFFERS["shared subnets"]
     annexes = {nas.key: {label: annex_of(nas.annex(label, body=body))}}
     board.update(facts_changed(HOME.id, board.meshes[HOME.id].table, annexes))
-    (note,) = said(board, pruned=["nas"])
+    (note,) = (each for each in said(board, pruned=["nas"]) if each["code"] != "name-shared")
     assert "`smeg-cli forget home nas`" in note["hint"]
     assert "power" not in note["hint"]
