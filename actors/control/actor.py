@@ -21,7 +21,14 @@ from actors.control.edges.server import ControlServer
 from actors.control.reports.events.change_log import change_fields
 from actors.control.reports.events.journal import Event
 from actors.control.reports.metrics.families import QueueStats
-from actors.control.reports.queries import PRECHECKS, QUERIES, Query, lacks_members, must_wait_for_snapshots
+from actors.control.reports.queries import (
+    PRECHECKS,
+    QUERIES,
+    Query,
+    check_not_paused,
+    lacks_members,
+    must_wait_for_snapshots,
+)
 from actors.control.reports.status_cache import StatusCache
 from actors.control.stuck_actors import StuckActors
 from actors.runtime.address import ActorKind
@@ -194,6 +201,7 @@ class ControlActor(Actor):
         query = Query(self._cache, now, self.runtime.wall())
 
         mesh = arguments.get("mesh", "")
+        check_not_paused(self._cache, declared, mesh)
         may_wait = len(self._awaiting_mesh) < MAX_WAITING and must_wait_for_snapshots(self._cache, declared, mesh)
         if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
             self._awaiting_mesh.append(pending)

@@ -115,8 +115,9 @@ def _check_no_conflict(
     """Raise `LocalError` if the default site name collides with another node's, or if the mapped subnet is taken."""
     for row in rows:
         is_same_network = (row["network"], row["site"]) == (net, site)
-        if is_same_network and row["node"] != own_id and not is_site_explicit:
-            message = f"another node called {site} already shares {net}"
+        is_namesake = row["site"] == site and row["node"] != own_id and not is_site_explicit
+        if is_namesake and ip_network(net).overlaps(ip_network(row["network"])):
+            message = f"another node called {site} already shares {row['network']}"
             hint = f"if it is the same network, add `--site {site}`; otherwise, choose another site"
             raise LocalError("site-unclear", message, hint)
         if not is_same_network and mapped_subnet and mapped_subnet in (row["network"], row["range"]):

@@ -114,8 +114,9 @@ def test_a_site_is_a_dns_label_however_it_is_written(daemon: CannedDaemon) -> No
     assert asked(daemon, "share")[0]["site"] == "xn--zrich-kva"
 
 
-def test_two_nodes_of_one_name_have_to_say_whether_they_are_at_one_site(daemon: CannedDaemon) -> None:
-    answer(daemon, True, row("b", "paris"), row("a", "paris"))
+@pytest.mark.parametrize("theirs", [OFFICE, "192.168.0.0/16"])
+def test_two_nodes_of_one_name_have_to_say_whether_they_are_at_one_site(daemon: CannedDaemon, theirs: str) -> None:
+    answer(daemon, True, row("b", "paris") | {"network": theirs}, row("a", "paris"))
     result = run(daemon, "share", OFFICE)
     assert (result.exit_code, asked(daemon, "share")) == (1, [])
     assert "--site paris" in result.stderr

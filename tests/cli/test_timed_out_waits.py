@@ -53,6 +53,13 @@ def test_up_fails_if_it_has_joined_but_learns_of_no_member(daemon: CannedDaemon)
     assert "knows no other member" in done.stderr
 
 
+def test_up_says_that_a_restored_node_still_waits_for_a_member(daemon: CannedDaemon) -> None:
+    waiting = {"code": "awaits-member", "message": "publishes no new name", "hint": "start such a member"}
+    daemon.answers["status"] = {**STATUS, "problems": [waiting]}
+    done = run(daemon, "up", "--no-invite", "--no-ping")
+    assert "problem: publishes no new name" in done.stderr
+
+
 def test_up_says_that_the_rules_were_not_loaded(daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("smeg.client.rules_wait.find_program", lambda _: None)
     daemon.answers["rules"] = rules_in_force("not yet")

@@ -396,6 +396,7 @@ def test_the_doctor_needs_no_daemon_and_names_mistakes_of_the_configuration(tmp_
 
 def test_the_names_of_members_endpoints_are_looked_up(daemon: CannedDaemon) -> None:
     mesh = {"id": "a", "name": "home", "interface": "smeg-home", "port": 1, "backend": "dry-run", "role": "client"}
+    mesh["state"] = "active"
     status = {"version": __version__, "problems": [], "notes": [], "meshes": [mesh], "gossip": {"port": 1}}
     member = {"self": False, "role": "client", "endpoints": ["localhost:1", "192.0.2.1:5", "[2001:db8::1]:7"]}
     daemon.answers = {"status": status, "members": {"members": [member], "statics": []}}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from collections.abc import Iterator
 
@@ -60,6 +61,11 @@ def test_a_clone_of_the_only_peer_pauses_and_can_be_stopped(world: World) -> Non
     admin.call("new-mesh", name=MESH)
     start_as_clone(copy, admin)
     assert "root key" in copy.call("status")["problems"][0]["hint"]
+    for command in (("rules", "status"), ("rules", "show"), ("members",)):
+        refused = copy.cli(*command, check=False)
+        assert (refused.returncode, "while it is paused" in refused.stderr) == (1, True), command
+    checks = json.loads(copy.cli("doctor", "--json", check=False).stdout)["checks"]
+    assert not any("while it is paused" in check["message"] for check in checks)
     copy.stop()
     assert states(admin) == ["active"]
     assert list(copy.host.folder.glob("state/meshes/*/root.key"))

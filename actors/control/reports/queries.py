@@ -29,6 +29,7 @@ from smeg.commands.values import InAnyMesh, InMesh, NoArguments
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
 from smeg.problems.daemon import awaits_member_error
+from smeg.problems.members import DUPLICATE_IDENTITY
 
 
 class Query(Struct, frozen=True):
@@ -228,3 +229,10 @@ def must_wait_for_snapshots(cache: StatusCache, command: Command[Any, Any], mesh
 def lacks_members(cache: StatusCache, command: Command[Any, Any], mesh: str) -> bool:
     """Whether a command needs members that are still being loaded. Raises `LocalError`."""
     return "members" in command.requires and any(view.is_loading for view in cache.matching(mesh))
+
+
+def check_not_paused(cache: StatusCache, command: Command[Any, Any], mesh: str) -> None:
+    """Refuse a command about the members of a paused mesh, whose empty view would read as a mesh without rules."""
+    if mesh and "members" in command.requires and (view := cache.find(mesh)).state == "paused":
+        message = f"this daemon knows nothing of {view.name} while it is paused, because another one has its keys"
+        raise LocalError(DUPLICATE_IDENTITY.code, message, "see `smeg-cli status`")

@@ -73,7 +73,7 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
     with suppress_codes("daemon-not-running", DOWN):
         meshes = settings.ask(LIST_MESHES({}))["meshes"]
         _check_restartable()
-    member_lists = [settings.ask(MEMBERS({"mesh": mesh["id"]})) for mesh in meshes]
+    member_lists = [settings.ask(MEMBERS({"mesh": mesh["id"]})) for mesh in meshes if mesh["state"] != "paused"]
     _check_not_ephemeral(member_lists)
 
     warnings = _dependency_warnings(settings, member_lists)

@@ -51,6 +51,7 @@ from smeg.edges.system.down_marker import SOCKET, is_down
 from smeg.edges.system.userspace_mode import has_own_daemon
 from smeg.edges.underlay.addresses import local_addresses
 from smeg.errors import LocalError
+from smeg.problems.daemon import AWAITS_MEMBER
 from smeg.problems.kind import ProblemKind
 from smeg.problems.names import NAME_SHARED
 from smeg.problems.routes import SUBNET_IN_TWO_MESHES
@@ -235,7 +236,10 @@ def _collect_result(
     dns_name_of = dns_names(settings, mesh_id)
     join_command, note, firewall_commands = _next_steps(settings, mesh_id, wants_invite)
 
-    problems = settings.ask(STATUS({"mesh": mesh_id}))["problems"] if is_isolated else []
+    problems = settings.ask(STATUS({"mesh": mesh_id}))["problems"]
+    if not is_isolated:
+        # This one explains why options such as --name have no effect yet.
+        problems = [each for each in problems if each["code"] == AWAITS_MEMBER.code]
     return {
         **setup,
         "dns_name": dns_name_of.get(setup["address"]),

@@ -83,6 +83,8 @@ def lan_only_hint(ask: Ask, mesh: str, name: str, others_exist: bool) -> str:
 def _gather_facts(ask: Ask, config: Config, invitation_port: int = 0) -> Facts:
     try:
         status = ask(STATUS({"mesh": None}))
+        # A paused mesh has neither members nor an interface to check.
+        status["meshes"] = [mesh for mesh in status["meshes"] if mesh["state"] != "paused"]
         member_lists = [ask(MEMBERS({"mesh": mesh["id"]})) for mesh in status["meshes"]]
     except SmegError as error:
         facts = collect_facts(config, daemon=None, daemon_error=error.problem, names=[])
