@@ -42,6 +42,7 @@ _TOPICS_OF_SETTINGS = {
     reaches.PREFIX: Topic.TAGS,
     name_merging.SETTING: Topic.DNS,
     split_dns_options.SETTING: Topic.DNS,
+    service_addresses.SETTING_1_9: Topic.DNS,
     service_addresses.SETTING: Topic.DNS,
     evictions.PREFIX: Topic.EVICTIONS,
     ipv4.SETTING: Topic.IPV4,

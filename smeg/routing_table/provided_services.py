@@ -112,7 +112,7 @@ class ProvidedServices:
         if service.check_port is None or self.own_address is None:
             return None
         host = f"{service.name}.{self.domain}"
-        return m.ServiceCheck(service.address, self.own_address, service.check_port, service.check_path, host)
+        return m.ServiceCheck(service.address, self.own_address, service.check_port, service.check.path, host)
 
 
 def _share(service: ServiceAddress) -> Share:

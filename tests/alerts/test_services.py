@@ -98,7 +98,7 @@ def test_a_recovery_stays_owed_while_only_the_record_of_a_change_has_arrived(hom
     documents = {
         key: document
         for key, document in view.facts.settings.documents.items()
-        if getattr(document, "setting", "") != service_addresses.SETTING
+        if getattr(document, "setting", "") not in service_addresses.SETTINGS
     }
     settings = SettingsInForce(home.mesh, documents, view.facts.settings.clock)
     assert not settings.service_addresses

@@ -12,6 +12,7 @@ from smeg.model.addressing import ipv4
 from smeg.model.membership import published_ports
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.model.routes.shares import MAX_SHARES, Share
+from smeg.model.settings.health_checks import HealthCheck
 from smeg.model.settings.service_addresses import PortRange, ServiceAddress
 from smeg.routing_table.core import RoutingTable
 from smeg.routing_table.provided_services import IN_USERSPACE, NO_ROOM, NOT_EXPORTED
@@ -101,7 +102,7 @@ class World(Meshes):
 
 
 def test_a_new_offer_waits_for_the_check_and_then_for_the_host():
-    world = World(check_path="/healthz")
+    world = World(check=HealthCheck(path="/healthz"))
     own_address = world.web.routes[world.mesh].address.ip
     check = m.ServiceCheck(world.wiki.address, own_address, 8080, "/healthz", "wiki.a.internal")
     assert world.checks(world.web) == (check,)

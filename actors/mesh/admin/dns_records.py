@@ -82,9 +82,7 @@ class DnsRecordCommands:
             raise LocalError("name-taken", message, "to change it, add --replace")
         self._check_can_add(service.record, arguments.get("replace", False))
 
-        lost_services = service_addresses.lost_changes(
-            settings.merged_names, settings.merged_state(service_addresses.SETTING).concurrent
-        )
+        lost_services = service_addresses.lost_changes(settings.merged_names, settings.service_versions)
         has_conflict = service.name in settings.merged_names.lost | lost_services
         response = commands.ChangedServiceAddress(
             name=self._full_name(service.name),

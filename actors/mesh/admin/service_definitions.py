@@ -18,7 +18,8 @@ from smeg.errors import LocalError
 from smeg.model.membership.published_ports import published_ports
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.shares import FIRST_MAPPED_OCTET, LAST_MAPPED_OCTET, MAX_SHARES, Share
-from smeg.model.settings.service_addresses import CHECK_PATH, MAX_PORT_RANGES, MAX_PROVIDERS, PortRange, ServiceAddress
+from smeg.model.settings.health_checks import HealthCheck, parse_check
+from smeg.model.settings.service_addresses import MAX_PORT_RANGES, MAX_PROVIDERS, PortRange, ServiceAddress
 from smeg.problems.clock_check import utc_text
 
 _PORT_HINT = "give a port such as 8080, 7000/udp or 8000-8010/tcp"
@@ -30,8 +31,7 @@ def define_service(context: MeshContext, name: str, arguments: AddServiceAddress
         hint = "add it with a label such as wiki; further names are ordinary records for its address"
         raise LocalError("bad-argument", "the name of a service must be a single label", hint)
     ports = _read_ports(arguments["ports"])
-    check_path = arguments.get("check") or ""
-    _check_path(check_path, ports)
+    check = _read_check(arguments.get("check") or "", ports)
     _check_is_no_site(context.facts, name)
 
     named = [_find_provider(context, text) for text in arguments["providers"]]
@@ -42,7 +42,7 @@ def define_service(context: MeshContext, name: str, arguments: AddServiceAddress
     for member in providers.values():
         _check_can_provide(context, member)
         _check_has_room(context.facts, member, name)
-    return ServiceAddress(name, _choose_address(context.facts, name), tuple(providers), ports, check_path)
+    return ServiceAddress(name, _choose_address(context.facts, name), tuple(providers), ports, check)
 
 
 def service_warnings(context: MeshContext, service: ServiceAddress) -> Iterator[str]:
@@ -80,14 +80,16 @@ def _read_ports(texts: Iterable[str]) -> tuple[PortRange, ...]:
     return distinct
 
 
-def _check_path(path: str, ports: Iterable[PortRange]) -> None:
-    if not path:
-        return
-    if not CHECK_PATH.fullmatch(path):
-        hint = "give a path such as /healthz, in at most 256 ASCII characters without spaces"
-        raise LocalError("bad-argument", f"the check {path[:60]!r} is not the path of a URL", hint)
-    if all(each.protocol != "tcp" for each in ports):
-        raise LocalError("bad-argument", "an HTTP check needs a TCP port", "add one, or leave out --check")
+def _read_check(text: str, ports: Iterable[PortRange]) -> HealthCheck:
+    try:
+        check = parse_check(text)
+    except ValueError as error:
+        hint = "give /healthz, https://:443/healthz, tcp or none; a path has at most 256 ASCII characters and no spaces"
+        raise LocalError("bad-argument", f"the check {text[:60]!r} {error}", hint) from None
+    if check.path and check.port is None and all(each.protocol != "tcp" for each in ports):
+        hint = "add one, or name it as in --check http://:8080/healthz"
+        raise LocalError("bad-argument", "an HTTP check needs a TCP port", hint)
+    return check
 
 
 def _check_is_no_site(facts: MeshFacts, name: str) -> None:

@@ -41,8 +41,7 @@ class ServiceSigner:
         self._context = context
         self._directory = context.directory
         self._renewer = renewer
-        self._state = context.directory.setting(service_addresses.SETTING)
-        self._entries = service_addresses.union(self._state.concurrent)
+        self._entries = service_addresses.union(context.facts.settings.service_versions)
 
     def sign_service(self, service: ServiceAddress, write: ChangeId) -> _Signed:
         """Sign the entry for this write of the service's record, and grant what its providers lack."""
@@ -87,13 +86,21 @@ class ServiceSigner:
         return _granted(self._entries.values()) - needed
 
     def _sign(self, entries: Entries, to_grant: set[_Permission], to_revoke: set[_Permission]) -> _Signed:
-        packed = service_addresses.pack(entries)
+        documents = [each for name in service_addresses.SETTINGS for each in self._sign_setting(name, entries)]
+        permissions = self._change_permissions(to_grant, to_revoke)
+        return replace(permissions, documents=(*documents, *permissions.documents))
+
+    def _sign_setting(self, name: str, entries: Entries) -> tuple[bytes, ...]:
+        """Sign those of `entries` that belong in this setting, unless it has just these."""
+        state = self._directory.setting(name)
+        belonging = {key: each for key, each in entries.items() if each.setting == name}
+        if belonging == service_addresses.union(state.concurrent):
+            return ()
+        packed = service_addresses.pack(belonging)
         if len(packed) > MAX_VALUE_BYTES:
             message = f"the services would take more than {MAX_VALUE_BYTES} bytes"
             raise LocalError("too-many-names", message, "remove some with `smeg-cli name remove`")
-        documents = self._context.setting_signer.sign_change(self._state, lambda _: packed).documents
-        permissions = self._change_permissions(to_grant, to_revoke)
-        return replace(permissions, documents=(*documents, *permissions.documents))
+        return self._context.setting_signer.sign_change(state, lambda _: packed).documents
 
     def _change_permissions(self, to_grant: set[_Permission], to_revoke: set[_Permission]) -> _Signed:
         """As with `grant` and `revoke`, a grant needs a new certificate, and a revocation a restriction."""

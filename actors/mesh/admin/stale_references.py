@@ -165,8 +165,8 @@ class _StaleReferences:
             words += ["--served-by", self._name_of(key)]
         for port in service.port_texts:
             words += ["--port", port]
-        if service.check_path:
-            words += ["--check", service.check_path]
+        if check := str(service.check):
+            words += ["--check", check]
         return shlex.join((*words, "--replace"))
 
     def _command_to_replace(self, record: DnsRecord, name: str) -> str:

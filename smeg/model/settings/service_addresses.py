@@ -1,16 +1,20 @@
 """Defines the *service address*: one name and one IPv4 address that several members (its *providers*) serve.
 
 It is a shared subnet of one address, whose site has the service's name. An ordinary DNS record holds the name and the
-address, so that it resolves like any other name. This mesh-wide setting holds the rest, as compressed JSON. As in
+address, so that it resolves like any other name. A mesh-wide setting holds the rest, as compressed JSON. As in
 `split_dns_options.py`, an entry is keyed by the record's write, so it lapses when an admin changes or
 removes the record. Entries are immutable, so concurrent versions merge by set union.
+
+There are two such settings. A 1.9.0 admin drops the fields that it does not know when it rewrites the first, which
+would turn the check for a database's primary into one that a standby passes. So an entry with any option of 2.0 is in
+the second, which 1.9.0 only forwards.
 """
 
 from __future__ import annotations
 
-import re
 import zlib
 from collections.abc import Mapping, Sequence
+from enum import StrEnum
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network
 from typing import Annotated, Final, Literal
@@ -21,16 +25,17 @@ from msgspec import Meta, Struct
 from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.documents.version_vectors import ChangeId
 from smeg.model.settings.dns_records import MAX_PORT, DnsRecord, SubnetHost
+from smeg.model.settings.health_checks import HealthCheck, parse_check
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.model.settings.name_merging import MAX_UNPACKED, MergedNames
 from smeg.util.dns_labels import label
 from smeg.util.untrusted_json import parse_json
 
-SETTING = "service-addresses"
+SETTING_1_9 = "service-addresses"
+SETTING = "services"
+SETTINGS = (SETTING_1_9, SETTING)
 MAX_PROVIDERS: Final = 16
 MAX_PORT_RANGES: Final = 32
-CHECK_PATH = re.compile(r"/[!-~]{0,255}")
-"""Printable ASCII without spaces, so that the path cannot break the line of an HTTP request."""
 _Port = Annotated[int, Meta(ge=1, le=MAX_PORT)]
 _Key = Annotated[bytes, Meta(min_length=KEY_BYTES, max_length=KEY_BYTES)]
 _Keys = Annotated[list[_Key], Meta(max_length=MAX_PROVIDERS)]
@@ -53,6 +58,19 @@ class PortRange(Struct, frozen=True, array_like=True):
         return f"{self.ports}/{self.protocol}"
 
 
+class Selection(StrEnum):
+    """How a user chooses among the healthy providers."""
+
+    ANY = "any"
+    """That of 1.9.0: the order has no effect, a user keeps its provider, and a provider uses itself."""
+    ORDERED = "ordered"
+    """A new user takes the first, and keeps it until it fails. A provider uses itself."""
+    FAILBACK = "failback"
+    """Everybody uses the first, even the other providers."""
+    BALANCE = "balance"
+    """Rendezvous hashing spreads the users. A provider uses itself."""
+
+
 class ServiceAddress(Struct, frozen=True):
     name: str
     """One DNS label. It is the key of the record, and the name of the site."""
@@ -61,10 +79,21 @@ class ServiceAddress(Struct, frozen=True):
     """The nodes that the admin has named. Some may no longer be members."""
     ports: tuple[PortRange, ...]
     """In the order in which the admin gave them."""
-    check_path: str = ""
-    """The path for the health check's HTTP GET. If it is empty, the check only connects."""
+    check: HealthCheck = HealthCheck()
     granted: tuple[NodeKey, ...] = ()
     """The providers whose permission to advertise the address was granted for this service, and ends with it."""
+    selection: Selection = Selection.ANY
+
+    @property
+    def setting(self) -> str:
+        """The name of the setting that holds its entry."""
+        is_known_to_1_9 = self.selection is Selection.ANY and self.check.is_known_to_1_9
+        return SETTING_1_9 if is_known_to_1_9 else SETTING
+
+    @property
+    def is_ordered(self) -> bool:
+        """Whether the order of the providers has an effect."""
+        return self.selection in (Selection.ORDERED, Selection.FAILBACK)
 
     @property
     def network(self) -> IPv4Network:
@@ -81,7 +110,11 @@ class ServiceAddress(Struct, frozen=True):
 
     @property
     def check_port(self) -> int | None:
-        """The first TCP port. A service without one has no health check."""
+        """The port that the check names, or else the first TCP port. None if there is no health check."""
+        if self.check.scheme == "none":
+            return None
+        if self.check.port is not None:
+            return self.check.port
         return next((each.first for each in self.ports if each.protocol == "tcp"), None)
 
     @property
@@ -94,10 +127,13 @@ class ServiceAddress(Struct, frozen=True):
         return list(dict.fromkeys(texts))
 
     def is_defined_like(self, other: ServiceAddress | None) -> bool:
-        """Whether both have the same effect. The order of the providers has none."""
+        """Whether both have the same effect."""
         if other is None or set(self.providers) != set(other.providers):
             return False
-        return (self.record, self.ports, self.check_path) == (other.record, other.ports, other.check_path)
+        if self.is_ordered and self.providers != other.providers:
+            return False
+        has_same_options = (self.check, self.selection) == (other.check, other.selection)
+        return has_same_options and (self.record, self.ports) == (other.record, other.ports)
 
 
 Entries = Mapping[tuple[str, ChangeId], ServiceAddress]
@@ -113,10 +149,11 @@ class _Entry(Struct, omit_defaults=True):
     ports: Annotated[list[PortRange], Meta(min_length=1, max_length=MAX_PORT_RANGES)]
     check: str = ""
     granted: _Keys = []
+    selection: Selection = Selection.ANY
 
 
 def in_force(names: MergedNames, concurrent: Sequence[ChangeVersion]) -> Mapping[str, ServiceAddress]:
-    """The service addresses whose records are in force, by name. `concurrent` are this setting's versions."""
+    """The service addresses whose records are in force, by name. `concurrent` are the versions of `SETTINGS`."""
     found = {}
     for (key, change), service in union(concurrent).items():
         write = names.writes.get(key)
@@ -149,7 +186,8 @@ def pack(entries: Entries) -> bytes:
             address=str(service.address),
             providers=list(service.providers),
             ports=list(service.ports),
-            check=service.check_path,
+            check=str(service.check),
+            selection=service.selection,
             granted=list(service.granted),
         )
         for (key, (admin, version)), service in entries.items()
@@ -170,13 +208,12 @@ def unpack(value: bytes) -> Entries | None:
 
 def _service_of(entry: _Entry) -> ServiceAddress:
     """Raises `ValueError`."""
-    if entry.check and not CHECK_PATH.fullmatch(entry.check):
-        raise ValueError("the check is not a path")
     return ServiceAddress(
         name=label(entry.key),
         address=IPv4Address(entry.address),
         providers=tuple(map(NodeKey, entry.providers)),
         ports=tuple(entry.ports),
-        check_path=entry.check,
+        check=parse_check(entry.check),
+        selection=entry.selection,
         granted=tuple(map(NodeKey, entry.granted)),
     )

@@ -156,8 +156,10 @@ def service_address_lines(versions: Sequence[Setting], member_name: MemberName) 
                 continue
             providers = ", ".join(map(member_name, service.providers))
             detail = f"{key} is served by {providers} at {', '.join(service.port_texts)}"
-            if service.check_path:
-                detail += f", with the check {service.check_path}"
+            if check := str(service.check):
+                detail += f", with the check {check}"
+            if service.selection in (service_addresses.Selection.FAILBACK, service_addresses.Selection.BALANCE):
+                detail += f", with --{service.selection}"
             lines[key, change_id] = HistoryLine(version, detail, time_and_number=(version.at, number))
     return iter(lines.values())
 

@@ -142,7 +142,7 @@ def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Proble
     records = _concurrent_changes(merged_states, name_merging.SETTING)
     options = _concurrent_changes(merged_states, split_dns_options.SETTING)
     merged = split_dns_options.merge_with_names(records, options)
-    services = _concurrent_changes(merged_states, service_addresses.SETTING)
+    services = [each for name in service_addresses.SETTINGS for each in _concurrent_changes(merged_states, name)]
     lost = merged.lost | service_addresses.lost_changes(merged, services)
     if not lost:
         return None
@@ -204,13 +204,16 @@ KINDS = (
         history=setting_history.split_dns_lines,
         importance=Importance.WHOLE_MESH,
     ),
-    SettingKind(
-        name=service_addresses.SETTING,
-        merge=MergePolicy.ITEM_BY_ITEM,
-        conflict=None,  # `_names_conflict` above also reports the lost changes of this kind.
-        event="names-changed",
-        history=setting_history.service_address_lines,
-        importance=Importance.WHOLE_MESH,
+    *(
+        SettingKind(
+            name=name,
+            merge=MergePolicy.ITEM_BY_ITEM,
+            conflict=None,  # `_names_conflict` above also reports the lost changes of this kind.
+            event="names-changed",
+            history=setting_history.service_address_lines,
+            importance=Importance.WHOLE_MESH,
+        )
+        for name in service_addresses.SETTINGS
     ),
     SettingKind(
         name=evictions.PREFIX,

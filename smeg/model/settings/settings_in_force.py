@@ -19,7 +19,7 @@ from smeg.model.devices.device_list import Device
 from smeg.model.devices.evictions import evicted_by_settings
 from smeg.model.settings import enforced_rules, name_merging, restrictions, service_addresses, split_dns_options, tags
 from smeg.model.settings.dns_records import DnsRecords
-from smeg.model.settings.merged_state import MergedState, SettingsClock, merge_settings, merged_state_of
+from smeg.model.settings.merged_state import ChangeVersion, MergedState, SettingsClock, merge_settings, merged_state_of
 from smeg.model.settings.reaches import ReachItem, reaches_in
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.model.storage.manifest import Loss
@@ -81,7 +81,12 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def service_addresses(self) -> Mapping[str, ServiceAddress]:
         """By name, in alphabetical order."""
-        return service_addresses.in_force(self.merged_names, self.merged_state(service_addresses.SETTING).concurrent)
+        return service_addresses.in_force(self.merged_names, self.service_versions)
+
+    @property
+    def service_versions(self) -> list[ChangeVersion]:
+        """The concurrent versions of the settings that hold services."""
+        return [each for name in service_addresses.SETTINGS for each in self.merged_state(name).concurrent]
 
     @cached_property
     def evicted_devices(self) -> frozenset[bytes]:

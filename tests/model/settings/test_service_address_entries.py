@@ -6,10 +6,12 @@ from ipaddress import IPv4Address
 
 import pytest
 
+from smeg.model.settings.health_checks import HealthCheck
 from smeg.model.settings.service_addresses import PortRange, ServiceAddress, pack, unpack
 
 PORTS = PortRange("udp", 7000, 7010), PortRange("tcp", 53, 53), PortRange("udp", 53, 53)
-WIKI = ServiceAddress("wiki", IPv4Address("10.7.191.9"), (b"a" * 32, b"b" * 32), PORTS, "/healthz", (b"b" * 32,))
+CHECK = HealthCheck(path="/healthz")
+WIKI = ServiceAddress("wiki", IPv4Address("10.7.191.9"), (b"a" * 32, b"b" * 32), PORTS, CHECK, (b"b" * 32,))
 ENTRIES = {("wiki", (b"admin", 3)): WIKI}
 
 

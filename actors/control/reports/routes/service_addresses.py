@@ -87,7 +87,7 @@ class ServiceReport(Struct, frozen=True):
             "mesh": self.view.name,
             "address": str(self.service.address),
             "ports": self.service.port_texts,
-            "check": self.service.check_path,
+            "check": str(self.service.check),
             "providers": providers,
         }
 
