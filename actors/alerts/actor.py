@@ -25,6 +25,7 @@ from smeg.config.configuration import Config
 from smeg.documents.keys import NodeKey
 from smeg.edges.underlay.http_proxy import proxy_for_programs
 from smeg.errors import LocalError, Problem
+from smeg.model.alerts.formats import deliver
 from smeg.model.alerts.webhook import Attempt
 from smeg.model.timeouts import MAX_WAKE_UP_DELAY
 from smeg.util.core import Message
@@ -185,7 +186,8 @@ def _attempt(config: Config, job: Job) -> Attempt:
         proxy = proxy_for_programs(config)
         if job.alert is None:
             return reach(subscription.url, proxy)
-        return post(subscription.url, subscription.format, job.alert, proxy)
+        post_as = partial(post, subscription.url, alert=job.alert, proxy=proxy)
+        return deliver(subscription.url, subscription.format, post_as)
     except LocalError as error:
         return Attempt(error.problem.message)
     except Exception as failure:

@@ -15,6 +15,7 @@ from smeg import messages as m
 from smeg.commands.alerts import TEST_FAILED, AddedWebhook, AddWebhookRequest, WebhookRow
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem, set_in_configuration_error
+from smeg.model.alerts.formats import heartbeat_monitor
 from smeg.model.alerts.subscription import DEFAULT_DELAY, SavedAlerts, Subscription, selector
 from smeg.model.alerts.webhook import Attempt, webhook_url
 from smeg.model.storage.damage import Damage
@@ -39,8 +40,6 @@ class _Test(Struct, frozen=True):
     request_id: int
     job: Job
     bindings: Mapping[str, NodeKey]
-    refused_text: Attempt | None
-    may_try_json: bool
 
 
 class MeshAlerts:
@@ -111,7 +110,8 @@ class MeshAlerts:
         bindings = self._mesh.selection.bind_strictly(subscription, self._mesh.liveness.pruned)
         saved = SavedAlerts(subscription, bindings)
         job = Sender(subscription, saved, self._mesh, now).test_job()
-        self._begin_test(_Test(request_id, job, bindings, None, may_try_json=not arguments.get("format")))
+        self._test = _Test(request_id, job, bindings)
+        self._start(job)
 
     def turn_off(self, request_id: int) -> list[m.Reply]:
         """Raises `LocalError`."""
@@ -150,17 +150,9 @@ class MeshAlerts:
         if self._configured is not None:
             raise set_in_configuration_error("notify", f"the webhook of {self._mesh.name}")
 
-    def _begin_test(self, test: _Test) -> None:
-        self._test = test
-        self._start(test.job)
-
     def _test_finished(self, test: _Test, attempt: Attempt, now: float) -> list[m.Reply]:
-        if attempt.may_need_other_format and test.may_try_json:
-            as_json = replace(test.job, subscription=replace(test.job.subscription, format="json"))
-            self._begin_test(replace(test, job=as_json, refused_text=attempt, may_try_json=False))
-            return []
         if not attempt.has_succeeded:
-            return self.cancel_test(_test_failure(test, attempt))
+            return self.cancel_test(_test_failure(attempt))
         try:
             result = self._adopt(test, attempt, now)
         except LocalError as error:
@@ -170,7 +162,7 @@ class MeshAlerts:
 
     def _adopt(self, test: _Test, attempt: Attempt, now: float) -> AddedWebhook:
         """Raises `LocalError`, and then the former webhook stays."""
-        subscription = test.job.subscription
+        subscription = replace(test.job.subscription, format=attempt.accepted_format)
         before = self._sender.saved if self._sender is not None else SavedAlerts()
         # If the URL is the same, it still awaits the recoveries of the members that were reported to it.
         sender = Sender(subscription, replace(before, added=subscription, bindings=test.bindings), self._mesh, now)
@@ -187,9 +179,13 @@ def _subscription(arguments: AddWebhookRequest) -> Subscription:
         url = webhook_url(arguments["url"])
     except ValueError as error:
         raise LocalError("bad-argument", f"the URL {error}", "it is like https://ntfy.example.org/my-topic") from None
+    monitor = heartbeat_monitor(url)
+    if monitor and not arguments.get("format"):
+        message = f'this looks like a URL of {monitor}, which counts every post as a success, also "nas is offline"'
+        raise LocalError("bad-argument", message, "use a webhook that shows messages, or insist with `--as text`")
     return Subscription(
         url,
-        format=arguments.get("format") or "text",
+        format=arguments.get("format"),
         watch=_selectors(arguments.get("watch", ())),
         ignore=_selectors(arguments.get("ignore", ())),
         after=arguments.get("after") or DEFAULT_DELAY,
@@ -203,8 +199,5 @@ def _selectors(texts: Iterable[str]) -> tuple[str, ...]:
         raise LocalError("bad-argument", f"a member to watch or ignore {error}", "see `smeg-cli members`") from None
 
 
-def _test_failure(test: _Test, attempt: Attempt) -> Problem:
-    reason = attempt.error
-    if test.refused_text is not None and test.refused_text.error != reason:
-        reason = f"as text, {test.refused_text.error}; as JSON, {reason}"
-    return Problem(TEST_FAILED, f"the test message failed: {reason}", "check the URL; nothing was changed")
+def _test_failure(attempt: Attempt) -> Problem:
+    return Problem(TEST_FAILED, f"the test message failed: {attempt.error}", "check the URL; nothing was changed")

@@ -15,6 +15,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.alerts.alert import Alert, Change, State, Subject
+from smeg.model.alerts.formats import formats_to_try
 from smeg.model.alerts.subscription import SavedAlerts, Subscription
 from smeg.model.alerts.webhook import Attempt
 from smeg.model.membership.members import Members
@@ -83,6 +84,7 @@ class Sender:
 
     def __init__(self, subscription: Subscription, saved: SavedAlerts, mesh: MeshState, now: float) -> None:
         self.subscription = subscription
+        self._shown_format = formats_to_try(subscription.url, subscription.format)[0]
         self._added = saved.added
         self._bindings = saved.bindings
         self._url_hash = sha256(subscription.url.secret.encode()).hexdigest()
@@ -146,6 +148,7 @@ class Sender:
         return job is self._job
 
     def finished(self, job: Job, attempt: Attempt, now: float) -> None:
+        self._shown_format = attempt.accepted_format or self._shown_format
         self._job = None
         has_reached_webhook = attempt.has_succeeded or attempt.status
         if has_reached_webhook:
@@ -187,7 +190,7 @@ class Sender:
             mesh={"name": mesh.name, "id": mesh.facts.mesh},
             sender={"node": node_id(mesh.own), "name": self._name_of(mesh.own)},
             host=subscription.url.host,
-            format=subscription.format,
+            format=self._shown_format,
             after=subscription.after,
             watch=list(subscription.watch),
             ignore=list(subscription.ignore),

@@ -78,7 +78,7 @@ class AddWebhookRequest(InMesh):
     after: NotRequired[Delay | None]
     """How long a member must be offline before it is reported. Default: 3 minutes."""
     format: NotRequired[BodyFormat | None]
-    """The body of a post. Default: `text`, or `json` if the webhook refuses the test message as text."""
+    """The body of a post. Default: what a known URL needs, else `text`, or `json` if the webhook refuses that."""
 
 
 class AddedWebhook(Changed):

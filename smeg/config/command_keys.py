@@ -132,10 +132,9 @@ def webhook(value: str | None) -> Subscription:
 
 def webhook_with_options(options: Options) -> Subscription:
     _check_option_names(options, required=["url"], optional=["as", "watch", "ignore", "after"])
-    body_format = _optional(options, "as", _body_format, default="text")
     return Subscription(
         url=_required(options, "url", _webhook_url),
-        format=cast(BodyFormat, body_format),
+        format=_optional(options, "as", _body_format, default=None),
         watch=_selectors(options, "watch"),
         ignore=_selectors(options, "ignore"),
         after=_optional(options, "after", _alert_delay, default=DEFAULT_DELAY),
@@ -148,8 +147,8 @@ def _webhook_url(value: str | None) -> WebhookUrl:
     return webhook_url(value)
 
 
-def _body_format(value: str | None) -> str:
-    return str(one_of("text", "json")(value))
+def _body_format(value: str | None) -> BodyFormat:
+    return cast(BodyFormat, one_of("text", "json")(value))
 
 
 def _alert_delay(value: str | None) -> int:

@@ -58,9 +58,9 @@ def value_text(value: Any) -> str:
 
 
 def _webhook_options(webhook: Subscription) -> dict[str, object]:
-    selectors = {"watch": webhook.watch, "ignore": webhook.ignore}
-    options = {"url": webhook.url.secret, "as": webhook.format, "after": webhook.after}
-    return options | {name: values for name, values in selectors.items() if values}
+    optional = {"as": webhook.format, "watch": webhook.watch, "ignore": webhook.ignore}
+    options = {"url": webhook.url.secret, "after": webhook.after}
+    return options | {name: value for name, value in optional.items() if value}
 
 
 def commented_template(config: Config) -> str:

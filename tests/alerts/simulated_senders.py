@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from actors.alerts.actor import NotifyActor
@@ -10,6 +11,7 @@ from actors.node.environment import ActorOnDemand
 from actors.runtime.address import ActorKind
 from scenarios.simulated.simulation import Host, World
 from smeg.edges.disk.alerts_file import AlertsFiles
+from smeg.model.alerts.formats import deliver
 from smeg.model.alerts.webhook import Attempt
 from smeg.util.replacing import replace
 
@@ -45,7 +47,10 @@ class Webhook:
             return UNREACHABLE if self.failure is UNREACHABLE else Attempt()
         if self.failure is not None:
             return self.failure
-        if job.subscription.format not in self.formats:
+        return deliver(job.subscription.url, job.subscription.format, partial(self._take, job, time))
+
+    def _take(self, job, time, body_format):
+        if body_format not in self.formats:
             return Attempt("hooks.example.org answered 400 Bad Request", 400)
         post = Post(time, job.alert.sender, [(change.name, change.state) for change in job.alert.changes])
         (self.tests if job.alert.is_test else self.posts).append(post)

@@ -258,6 +258,26 @@ def test_the_test_message_finds_the_format_unless_one_is_given(home):
     assert not vps.notify()["changed"]
 
 
+def test_the_key_finds_the_format_with_its_first_alert(home):
+    vps, nas = home.hosts[:2]
+    home.webhook.formats = {"json"}
+    vps.settings["notify"] = (webhook_with_options({"url": URL}),)
+    restart(vps)
+    nas.crash()
+    home.run(400)
+    assert home.webhook.changes() == [(nas.name, "offline")]
+    assert vps.ask("notify-list")["webhooks"][0]["format"] == "json"
+    assert vps.codes() == []
+
+
+def test_a_heartbeat_monitor_gets_no_test_message_unless_a_format_is_given(home):
+    vps = home.hosts[0]
+    url = "https://kuma.example.org/api/push/secret?status=up"
+    assert refusal(vps.notify, url) == "bad-argument"
+    assert home.webhook.attempt_times == []
+    assert vps.notify(url, format="text")["changed"]
+
+
 def test_a_refused_command_keeps_the_former_webhook(home):
     vps = home.hosts[0]
     vps.notify()

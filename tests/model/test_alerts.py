@@ -8,8 +8,11 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from smeg.model.alerts.alert import Alert, Change, alert_body, alert_text
+from smeg.model.alerts.alert import Alert, Change, alert_text
+from smeg.model.alerts.formats import alert_body
 from smeg.model.alerts.webhook import webhook_url
+
+URL = webhook_url("https://example.org/hook")
 
 
 @pytest.mark.parametrize(
@@ -50,7 +53,7 @@ def test_each_change_is_one_line_that_names_the_sender():
         "zürich in home is back online (seen from vps)",
         "the service wiki in home has no healthy provider (seen from vps)",
     ]
-    assert json.loads(alert_body(alert, "json"))["events"] == [
+    assert json.loads(alert_body(alert, URL, "json"))["events"] == [
         {"name": "nas", "id": "id1", "state": "offline", "kind": "member"},
         {"name": "xn--zrich-kva", "id": "id2", "state": "online", "kind": "member"},
         {"name": "wiki", "id": "10.7.191.4", "state": "offline", "kind": "service"},
@@ -64,7 +67,7 @@ def test_no_name_becomes_a_mention_a_link_or_a_second_line(name):
     alert = Alert(name, name, (Change(name, "id", "offline"),))
     word = r"[^\s@<>*_`.:/\[\]]+"
     assert re.fullmatch(rf"{word} in {word} is offline \(seen from {word}\)", alert_text(alert))
-    assert b"@" not in alert_body(alert, "json")
+    assert b"@" not in alert_body(alert, URL, "json")
 
 
 @pytest.mark.parametrize("name", ["a", "a" * 63, "東" * 50])
@@ -72,7 +75,7 @@ def test_many_changes_fit_discord_and_ntfy_and_the_rest_is_counted(name):
     alert = Alert(name, name, (Change(name, "id", "offline"),) * 500)
     *lines, last = alert_text(alert).splitlines()
     assert len(alert_text(alert)) <= 2000
-    assert len(alert_body(alert, "text")) <= 4095
+    assert len(alert_body(alert, URL, "text")) <= 4095
     assert lines
     assert last == f"and {500 - len(lines)} more"
-    assert len(json.loads(alert_body(alert, "json"))["events"]) == 500
+    assert len(json.loads(alert_body(alert, URL, "json"))["events"]) == 500

@@ -21,7 +21,8 @@ from smeg.edges.system.http_messages import HttpRequest, header_value, receive_b
 from smeg.edges.system.trust_store import ca_bundle
 from smeg.edges.underlay.http_proxy import HttpProxy
 from smeg.errors import LocalError
-from smeg.model.alerts.alert import CONTENT_TYPES, Alert, alert_body
+from smeg.model.alerts.alert import Alert
+from smeg.model.alerts.formats import CONTENT_TYPES, alert_body
 from smeg.model.alerts.webhook import Attempt, BodyFormat, WebhookUrl
 
 EXCHANGE_SECONDS = 10.0
@@ -42,7 +43,7 @@ def reach(url: WebhookUrl, proxy: HttpProxy | None = None) -> Attempt:
 def post(url: WebhookUrl, body_format: BodyFormat, alert: Alert, proxy: HttpProxy | None = None) -> Attempt:
     """Any 2xx status is a success."""
     try:
-        request = _request(url, CONTENT_TYPES[body_format], alert_body(alert, body_format))
+        request = _request(url, CONTENT_TYPES[body_format], alert_body(alert, url, body_format))
         connection = _open(url, proxy)
     except (OSError, LocalError) as error:
         return _not_connected(url, error)

@@ -78,7 +78,7 @@ def notify() -> None:
 @click.option("--after", type=Duration(LONGEST_ALERT_DELAY), metavar="TIME",
               help="How long a member must be offline, at least 10s. Default: 3m.")  # fmt: skip
 @click.option("--as", "body_format", type=one_of(("text", "json")),
-              help="The format of a post. Default: text, or json if the webhook refuses text.")  # fmt: skip
+              help="The format. Default: what a known URL needs, else text, or json if that is refused.")  # fmt: skip
 @with_settings
 def add(
     settings: CliSettings,

@@ -15,6 +15,7 @@ from smeg.commands.argument_limits import LONGEST_ALERT_DELAY, SHORTEST_ALERT_DE
 from smeg.documents.keys import NodeKey
 from smeg.edges.disk import loader
 from smeg.edges.disk.state_files import ALERTS, MESHES
+from smeg.model.alerts.formats import formats_to_try
 from smeg.model.alerts.subscription import SavedAlerts, Subscription
 from smeg.model.alerts.webhook import BodyFormat, webhook_url
 from smeg.model.storage.damage import Damage
@@ -59,7 +60,8 @@ def _encode(saved: SavedAlerts) -> bytes:
     webhook = None
     added = saved.added
     if added is not None:
-        webhook = _Webhook(added.url.secret, added.format, added.watch, added.ignore, added.after)
+        body_format = formats_to_try(added.url, added.format)[0]
+        webhook = _Webhook(added.url.secret, body_format, added.watch, added.ignore, added.after)
     services = sorted(saved.reported_services)
     contents = _Contents(webhook, dict(saved.bindings), sorted(saved.reported), saved.reported_to, services)
     return msgspec.json.encode(contents) + b"\n"

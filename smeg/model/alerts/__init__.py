@@ -1,1 +1,1 @@
-"""Describes alerts: `webhook.py` has their destination and the result of an attempt, and `alert.py` their content."""
+"""Describes alerts: `webhook.py` has their destination, `alert.py` their content, and `formats.py` their encoding."""

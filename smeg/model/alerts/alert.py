@@ -1,4 +1,4 @@
-"""Words an alert, and encodes it as the body of a request.
+"""Words an alert, as text for people and as fields for programs.
 
 Members choose their own names. So a name is sent only as a DNS label, which cannot be a mention, a link or markup.
 """
@@ -9,15 +9,13 @@ import re
 from collections.abc import Sequence
 from typing import Literal
 
-from msgspec import Struct, json
+from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
-from smeg.model.alerts.webhook import BodyFormat
 from smeg.util.dns_labels import label, readable
 
 MAX_TEXT_BYTES = 1900
 """Without the last line, which counts the omitted changes. Discord allows 2,000 characters, and ntfy 4,095 bytes."""
-CONTENT_TYPES: dict[BodyFormat, str] = {"text": "text/plain; charset=utf-8", "json": "application/json"}
 
 State = Literal["offline", "online"]
 Kind = Literal["member", "service"]
@@ -61,15 +59,9 @@ def alert_text(alert: Alert) -> str:
     return "\n".join(_shortened(lines))
 
 
-def alert_body(alert: Alert, body_format: BodyFormat) -> bytes:
-    text = alert_text(alert)
-    if body_format == "text":
-        return text.encode()
+def alert_fields(alert: Alert) -> dict[str, object]:
     events = [Change(_as_label(change.name), change.id, change.state, change.kind) for change in alert.changes]
-    # Slack, Mattermost and Telegram read `text`, Discord reads `content`, and Gotify reads `message`.
-    for_people = {"text": text, "content": text, "message": text}
-    for_programs = {"mesh": _as_label(alert.mesh), "sender": _as_label(alert.sender), "events": events}
-    return json.encode({**for_people, **for_programs})
+    return {"mesh": _as_label(alert.mesh), "sender": _as_label(alert.sender), "events": events}
 
 
 def _shortened(lines: Sequence[str]) -> Sequence[str]:

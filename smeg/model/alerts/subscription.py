@@ -19,7 +19,8 @@ class Subscription(Struct, frozen=True):
     """The settings of `notify add`, or of the key `notify`. A *selector* is a member's name or id, or `tag:NAME`."""
 
     url: WebhookUrl
-    format: BodyFormat = "text"
+    format: BodyFormat | None = None
+    """None leaves the choice to `formats.py`. `notify add` stores the format in which its test was accepted."""
     watch: tuple[str, ...] = ()
     """Selectors. Without any, all permanent members are watched."""
     ignore: tuple[str, ...] = ()

@@ -16,7 +16,6 @@ from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.errors import RemoteError
 
 BodyFormat = Literal["text", "json"]
-"""ntfy takes `text`. Slack, Mattermost, Discord, Gotify and Telegram take `json`."""
 MAX_URL_LENGTH = 2000
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 
@@ -91,6 +90,8 @@ class Attempt(Struct, frozen=True):
     """The HTTP status; 0 if there was no request or no answer."""
     retry_after: float = 0.0
     """The seconds that the server asks to wait."""
+    accepted_format: BodyFormat | None = None
+    """Set by `deliver` after a successful post."""
 
     @property
     def has_succeeded(self) -> bool:
