@@ -10,7 +10,7 @@ expose every port, and a UDP server that listens on all addresses would reply fr
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from actors.host.layout import Layout
 from smeg.model.host_setup.nft_text import FROM_CONTAINERS, MESHES, NO_HOOK, Chains, only_ipv
@@ -19,8 +19,9 @@ from smeg.model.settings.service_addresses import ServiceAddress
 _BEFORE_DSTNAT, _AFTER_DSTNAT = -105, -90  # Foreign NAT chains have the hook priority `dstnat`, which is -100.
 _BEFORE_NAT = -120
 _SENDERS = (f"iifname {MESHES}", *(f"{only_ipv(4)} {each}" for each in (*FROM_CONTAINERS, "saddr @invited")))
-"""Members, this host's containers, and the subnets that it shares in both directions. It has no route to the other
-providers of its services, so it serves those subnets itself."""
+"""Members, this host's containers, and the subnets that it shares in both directions."""
+_OWN_USERS = (f"iifname != {MESHES}", f"{only_ipv(4)} saddr @devices")
+"""The senders that use the provider which this host has chosen. Members choose for themselves."""
 
 
 def mapped_subnet_chains(layout: Layout) -> Chains:
@@ -49,10 +50,14 @@ def service_address_chains(layout: Layout) -> Chains:
         if layout.facts.can_rewrite_packets:
             rewriting.append(f"ip daddr {service.address} ip daddr set {own}")
         translating.append(f"ct original ip daddr {service.address} dnat ip to {own}")
-    arriving = [f"{sender} {rule}" for sender in _SENDERS for rule in checking]
+
+    deferred = [f"ip daddr {address}" for mesh in layout.meshes for address in mesh.deferred_services]
+    # A connection keeps its NAT, so a pool of connections would otherwise stay with this host after a failback.
+    ending = [f"{match} meta l4proto tcp ct status dnat reject with tcp reset" for match in deferred]
+    arriving = [*_from(_OWN_USERS, ending), *_from(_SENDERS, checking)]
     yield "service_ports", f"filter hook prerouting priority {_BEFORE_NAT}", arriving
-    yield "own_service_ports", f"filter hook output priority {_BEFORE_NAT}", checking
-    yield from _nat_chains("services", rewriting, translating)
+    yield "own_service_ports", f"filter hook output priority {_BEFORE_NAT}", [*ending, *checking]
+    yield from _nat_chains("services", rewriting, translating, [f"{match} accept" for match in deferred])
 
 
 def _only_served_ports(service: ServiceAddress) -> Iterator[str]:
@@ -63,9 +68,14 @@ def _only_served_ports(service: ServiceAddress) -> Iterator[str]:
     yield "reject"
 
 
-def _nat_chains(subject: str, rewriting: list[str], translating: list[str]) -> Chains:
+def _from(senders: Sequence[str], rules: Sequence[str]) -> list[str]:
+    return [f"{sender} {rule}" for sender in senders for rule in rules]
+
+
+def _nat_chains(subject: str, rewriting: list[str], translating: list[str], exempting: Sequence[str] = ()) -> Chains:
+    """The rules `exempting` come first, and apply only to this host and `_OWN_USERS`."""
     steps = ((f"rewriting_{subject}", _BEFORE_DSTNAT, rewriting), (subject, _AFTER_DSTNAT, translating))
     for name, priority, rules in steps:
-        arriving = [f"{sender} {rule}" for sender in _SENDERS for rule in rules]
+        arriving = [*_from(_OWN_USERS, exempting), *_from(_SENDERS, rules)]
         yield name, f"nat hook prerouting priority {priority}", arriving
-        yield f"own_{name}", f"nat hook output priority {priority}", rules
+        yield f"own_{name}", f"nat hook output priority {priority}", [*exempting, *rules]

@@ -219,6 +219,7 @@ def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
     bridged = {part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen)) for part in parts_of_meshes} - {mesh.overlay}
     with_next_hop = {route.prefix for route in (*routing.routes, *routing.own_routes, *routing.ipv4)}
     served = (ipv4.unmapped(each) for each in with_next_hop if each != ipv4.ALL_IPV4 and not is_part_of_default(each))
+    deferred = (each for each in routing.service_addresses if ipv4.mapped(each.network) in with_next_hop)
     ipv4_subnets = routing.beyond  # The subnets that other members share.
     return replace(
         mesh,
@@ -231,5 +232,6 @@ def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
         served=tuple(collapse_networks([each for each in served if not is_within(each, [mesh.overlay])])),
         local_subnets=routing.shares,
         service_addresses=routing.service_addresses,
+        deferred_services=tuple(each.address for each in deferred),
         forbidden=tuple(map(ipv4.unmapped, sorted(routing.forbidden))),  # What it may not advertise in this mesh.
     )

@@ -7,7 +7,7 @@ An omitted MESH argument defaults to this node's only mesh; `only_mesh` finds it
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from functools import partial, wraps
 from pathlib import Path
 from typing import Any, TypeVar, cast
@@ -167,17 +167,17 @@ class FileOrText(click.types.StringParamType):
 
 
 class ReplaceableArgument(click.Argument):
-    """A last argument that is required, unless the option with the parameter name `replaced_by` is given."""
+    """A last argument that is required, unless `is_replaced` holds for the parameter names of the given options."""
 
-    def __init__(self, param_decls: Sequence[str], replaced_by: str, **attrs: Any) -> None:
+    def __init__(self, param_decls: Sequence[str], is_replaced: Callable[[Container[str]], bool], **attrs: Any) -> None:
         super().__init__(param_decls, **attrs)
-        self.replaced_by = replaced_by
+        self.is_replaced = is_replaced
 
     def handle_parse_result(
         self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
     ) -> tuple[Any, list[str]]:
         name = str(self.name)
-        if self.replaced_by in opts and not isinstance(opts.get(name), str):
+        if self.is_replaced(opts) and not isinstance(opts.get(name), str):
             ctx.params[name] = None
             return None, args
         return super().handle_parse_result(ctx, opts, args)
@@ -231,7 +231,7 @@ def _arguments(context: click.Context) -> list[click.Argument]:
 
 
 def _is_replaced(argument: click.Argument, opts: Mapping[str, Any]) -> bool:
-    return isinstance(argument, ReplaceableArgument) and argument.replaced_by in opts
+    return isinstance(argument, ReplaceableArgument) and argument.is_replaced(opts)
 
 
 def mesh_argument(command: _F) -> _F:

@@ -108,14 +108,20 @@ class ChangedName(Changed):
 class AddServiceAddressRequest(InMesh):
     name: Annotated[str, Constraints(low=1, high=256, example="shop")]
     """A label in the mesh's zone. Access rules name the service as `site:NAME`."""
-    providers: list[Annotated[str, Constraints("name or id", example="web")]]
-    """The members that serve the address, each while its health check passes."""
-    ports: list[Annotated[str, Constraints(low=1, high=40, example="8080")]]
+    providers: NotRequired[list[Annotated[str, Constraints("name or id", example="web")]]]
+    """The members that serve the address, each while its health check passes. New users take the first healthy one."""
+    ports: NotRequired[list[Annotated[str, Constraints(low=1, high=40, example="8080")]]]
     """As in access rules: `53` is TCP and UDP, and `7000/udp` only UDP. The check connects to the first TCP port."""
-    check: NotRequired[Annotated[str, Constraints(low=1, high=256, example="/healthz")] | None]
-    """A path for which the check sends an HTTP GET, and wants the status 2xx or 3xx."""
+    check: NotRequired[Annotated[str, Constraints(low=1, high=270, example="/healthz")] | None]
+    """A path, or a URL without a host such as `https://:443/healthz`, for an HTTP GET that wants the status 2xx or 3xx.
+    `tcp` is the default check, `tcp://:PORT` the same at another port, and `none` turns the check off."""
+    failback: NotRequired[bool | None]
+    """All users return to an earlier provider when it is healthy again."""
+    balance: NotRequired[bool | None]
+    """Spread the users over the healthy providers. It excludes `failback`."""
     replace: NotRequired[bool]
-    """Change an existing record. A service keeps its address."""
+    """Change an existing record. A service keeps its address, and all that is not given. A new one needs `providers`
+    and `ports`."""
 
 
 class ChangedServiceAddress(Changed):
@@ -125,6 +131,8 @@ class ChangedServiceAddress(Changed):
     ports: list[str]
     warnings: list[str]
     """Reasons why the service may not fail over as intended."""
+    changes: NotRequired[list[str]]
+    """What `replace` has changed in an existing service."""
 
 
 ADD_SERVICE_ADDRESS = Command(

@@ -37,6 +37,7 @@ from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.routing_table.claims import Conflict, OwnClaims
 from smeg.routing_table.configured_address import ConfiguredAddress
 from smeg.routing_table.own_ranks import OwnRanks
+from smeg.routing_table.provider_choice import Health, ProviderChoice
 from smeg.util.replacing import replace
 
 TAKEOVER_DELAY = 3.0
@@ -100,6 +101,7 @@ class MeshIpv4:
         self._address_inputs: tuple[IPv4Network, Mapping[NodeKey, int]] = self._network, {}
         """The network and the host numbers from which `_addresses` was computed."""
         self._subnet_routers: Mapping[IPv4Network, NodeKey] = {}
+        self._providers = ProviderChoice(own)
         self.shared_by_others: Collection[IPv4Network] = ()
         """The subnets and mapped subnets that other members publish, whether or not they are online."""
         self._inherited_routers: Mapping[IPv4Network, bytes] = {}
@@ -188,17 +190,21 @@ class MeshIpv4:
         self.next_check = min((at for at in times if at is not None and at > now), default=None)
 
         first_sites = facts.sites.first_sites
+        before = {**self._subnet_routers, **self._take_inherited_routers(facts)}
         found = subnets.choose_routers(
             self._network,
             self._own,
             by_node,
             first_sites,
             is_reachable=lambda node: node not in pruned,
-            before={**self._subnet_routers, **self._take_inherited_routers(facts)},
+            before=before,
             stopped=stopped,
             impaired=self.impaired,
         )
-        self._subnet_routers = {network: node for network, node in found.items() if self.accepts(network)}
+        health = Health(pruned, stopped, self.impaired, knows_all_members=not self.initial_sync.is_awaited)
+        found |= self._providers.choose(facts, by_node, health, before)
+        remote = {network: node for network, node in found.items() if node != self._own}
+        self._subnet_routers = {network: node for network, node in remote.items() if self.accepts(network)}
         self.shared_by_others = subnets.routers_by_prefix(self._network, self._own, by_node, first_sites).keys()
 
     def _take_inherited_routers(self, facts: MeshFacts) -> dict[IPv4Network, NodeKey]:

@@ -12,7 +12,7 @@ from ipaddress import ip_network
 
 from actors.mesh.admin.certificate_renewal import CertificateRenewer
 from actors.mesh.admin.name_targets import TargetFinder
-from actors.mesh.admin.service_definitions import define_service, service_warnings
+from actors.mesh.admin.service_definitions import define_service, service_changes, service_warnings
 from actors.mesh.admin.service_signing import ServiceSigner
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import method_handles
@@ -89,6 +89,7 @@ class DnsRecordCommands:
             address=str(service.address),
             ports=service.port_texts,
             warnings=list(service_warnings(self._context, service)),
+            changes=service_changes(self._context, service),
             changed=is_redefined or has_conflict or not signer.is_granted(service),
         )
         if not response["changed"]:

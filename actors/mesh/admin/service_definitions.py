@@ -9,20 +9,19 @@ from collections.abc import Container, Iterable, Iterator
 from hashlib import blake2b
 from ipaddress import IPv4Address, IPv4Network
 
+from actors.mesh.admin.service_options import describe_changes, new_option, read_check, read_ports, read_selection
 from actors.mesh.context import MeshContext
 from actors.mesh.lookup import FoundDevice, as_member, find_node_or_device, member_at
-from smeg.acl.services import read_service
+from actors.mesh.member_versions import require_upgraded_members
 from smeg.commands.names import AddServiceAddressRequest
+from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.model.membership.published_ports import published_ports
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.shares import FIRST_MAPPED_OCTET, LAST_MAPPED_OCTET, MAX_SHARES, Share
-from smeg.model.settings.health_checks import HealthCheck, parse_check
-from smeg.model.settings.service_addresses import MAX_PORT_RANGES, MAX_PROVIDERS, PortRange, ServiceAddress
+from smeg.model.settings.service_addresses import MAX_PROVIDERS, ServiceAddress
 from smeg.problems.clock_check import utc_text
-
-_PORT_HINT = "give a port such as 8080, 7000/udp or 8000-8010/tcp"
 
 
 def define_service(context: MeshContext, name: str, arguments: AddServiceAddressRequest) -> ServiceAddress:
@@ -30,11 +29,24 @@ def define_service(context: MeshContext, name: str, arguments: AddServiceAddress
     if "." in name:
         hint = "add it with a label such as wiki; further names are ordinary records for its address"
         raise LocalError("bad-argument", "the name of a service must be a single label", hint)
-    ports = _read_ports(arguments["ports"])
-    check = _read_check(arguments.get("check") or "", ports)
+    current = context.facts.settings.service_addresses.get(name)
+    kept = current if arguments.get("replace") else None
+    ports = read_ports(arguments.get("ports"), kept)
+    check = read_check(arguments.get("check"), ports, kept)
+    selection = read_selection(arguments, current)
     _check_is_no_site(context.facts, name)
 
-    named = [_find_provider(context, text) for text in arguments["providers"]]
+    texts = arguments.get("providers") or []
+    providers = kept.providers if kept is not None and not texts else _read_providers(context, name, texts)
+    address = _choose_address(context.facts, name)
+    service = ServiceAddress(name, address, providers, ports, check, selection=selection)
+    if option := new_option(service, current):
+        require_upgraded_members(context.directory, option)
+    return service
+
+
+def _read_providers(context: MeshContext, name: str, texts: Iterable[str]) -> tuple[NodeKey, ...]:
+    named = [_find_provider(context, text) for text in texts]
     providers = {member.key: member for member in named}
     if not 0 < len(providers) <= MAX_PROVIDERS:
         message = f"a service needs 1 to {MAX_PROVIDERS} providers"
@@ -42,54 +54,27 @@ def define_service(context: MeshContext, name: str, arguments: AddServiceAddress
     for member in providers.values():
         _check_can_provide(context, member)
         _check_has_room(context.facts, member, name)
-    return ServiceAddress(name, _choose_address(context.facts, name), tuple(providers), ports, check)
+    return tuple(providers)
+
+
+def service_changes(context: MeshContext, service: ServiceAddress) -> list[str]:
+    """How `service` differs from the one that it replaces."""
+    current = context.facts.settings.service_addresses.get(service.name)
+    if current is None:
+        return []
+    names = {key: member.record.name for key, member in context.directory.all_members().items()}
+    return list(describe_changes(current, service, lambda key: names.get(key, "a former member")))
 
 
 def service_warnings(context: MeshContext, service: ServiceAddress) -> Iterator[str]:
     members = context.directory.all_members()
-    if service.check_port is None:
+    if service.check_port is None and service.check.scheme != "none":
         yield "without a TCP port there is no health check, so it fails over only when a provider's host fails"
-    for key in service.providers:
-        member = members[key]
+    for member in (members[key] for key in service.providers if key in members):
         if member.key in context.facts.members.metered:
             yield f"{member.record.name} has a metered link, so it takes minutes to detect that its host has failed"
         if member.restriction.ends is not None:
             yield f"{member.record.name} stops serving when its access ends, on {utc_text(member.restriction.ends)}"
-
-
-def _read_ports(texts: Iterable[str]) -> tuple[PortRange, ...]:
-    ports: list[PortRange] = []
-    for text in texts:
-        if "," in text:
-            hint = "repeat the option, as in --port 80 --port 443"
-            raise LocalError("bad-argument", f"{text[:60]!r} is a list, but --port takes one port or range", hint)
-        try:
-            ranges = read_service(text)
-        except ValueError as error:
-            raise LocalError("bad-argument", f"the port {error}", _PORT_HINT) from None
-        for each in ranges:
-            # An access rule may name a whole protocol, which would expose every port of the provider.
-            if each.protocol == "icmp" or each.first == 0:
-                raise LocalError("bad-argument", f"{text.strip()} is a protocol, not a port", _PORT_HINT)
-            ports.append(PortRange(each.protocol, each.first, each.last))
-
-    distinct = tuple(dict.fromkeys(ports))
-    if not 0 < len(distinct) <= MAX_PORT_RANGES:
-        message = f"a service needs 1 to {MAX_PORT_RANGES} ports or port ranges, counting TCP and UDP separately"
-        raise LocalError("bad-argument", message, _PORT_HINT)
-    return distinct
-
-
-def _read_check(text: str, ports: Iterable[PortRange]) -> HealthCheck:
-    try:
-        check = parse_check(text)
-    except ValueError as error:
-        hint = "give /healthz, https://:443/healthz, tcp or none; a path has at most 256 ASCII characters and no spaces"
-        raise LocalError("bad-argument", f"the check {text[:60]!r} {error}", hint) from None
-    if check.path and check.port is None and all(each.protocol != "tcp" for each in ports):
-        hint = "add one, or name it as in --check http://:8080/healthz"
-        raise LocalError("bad-argument", "an HTTP check needs a TCP port", hint)
-    return check
 
 
 def _check_is_no_site(facts: MeshFacts, name: str) -> None:

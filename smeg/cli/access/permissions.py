@@ -25,7 +25,7 @@ from smeg.model.settings.owners import ordinary_tags, owner_of
 
 @click.command()
 @mesh_argument
-@click.argument("node", type=NODE, cls=ReplaceableArgument, replaced_by="reach")
+@click.argument("node", type=NODE, cls=ReplaceableArgument, is_replaced=lambda given: "reach" in given)
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A subnet that NODE may share or advertise; can be repeated.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="Allow NODE to be an exit node.")
@@ -79,7 +79,7 @@ def grant(
 
 @click.command()
 @mesh_argument
-@click.argument("node", type=NODE, cls=ReplaceableArgument, replaced_by="reach")
+@click.argument("node", type=NODE, cls=ReplaceableArgument, is_replaced=lambda given: "reach" in given)
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A subnet that NODE may no longer share or advertise.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="NODE may no longer be an exit node.")

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import time
 
+from smeg.cli.access.rules_preview import can_ask
 from smeg.cli.network.dns_wait import await_record
+from smeg.cli.output import confirm
 from smeg.cli.program import UNHEALTHY, report
 from smeg.cli.settings import CliSettings
 from smeg.client.polling import poll_until
-from smeg.commands.names import ADD_SERVICE_ADDRESS, AddServiceAddressRequest, ChangedServiceAddress
+from smeg.commands.names import ADD_SERVICE_ADDRESS, LIST_NAMES, AddServiceAddressRequest, ChangedServiceAddress
 from smeg.commands.shares import SHARES, ProviderRow
 from smeg.errors import SmegError
 
@@ -30,6 +32,18 @@ def add_service_address(settings: CliSettings, request: AddServiceAddressRequest
     shown = {**result, "providers": providers, "warnings": warnings}
     settings.show(shown, lambda _: _show_service(result, request["mesh"], providers, warnings))
     return 0 if _is_served(providers) else UNHEALTHY
+
+
+def confirm_end_of_service(settings: CliSettings, mesh: str, name: str) -> None:
+    """At a terminal, ask before a plain record replaces the service `name`. Raises `click.Abort`."""
+    if not can_ask(settings):
+        return
+    given = name.strip().lower().removesuffix(".")
+    for row in settings.ask(LIST_NAMES({"mesh": mesh}))["names"]:
+        label = row["name"].partition(".")[0]
+        if row["served_by"] and given in (label, row["name"]):
+            providers = ", ".join(row["served_by"])
+            confirm(f"{row['name']} is a service of {providers}. End its failover and its address?", abort=True)
 
 
 def _await_checks(settings: CliSettings, result: ChangedServiceAddress) -> list[ProviderRow]:
@@ -56,6 +70,8 @@ def _show_service(result: ChangedServiceAddress, mesh: str, providers: list[Prov
     noun = "port" if len(result["ports"]) == 1 else "ports"
     ports = f"{noun} {', '.join(result['ports'])}"
     report("done", f"in {mesh}, {result['name']} has the address {result['address']}, with the {ports}")
+    for change in result.get("changes", ()):
+        report("done", change)
     for each in providers:
         if each["state"] == "healthy":
             report("done", f"{each['name']} serves it")

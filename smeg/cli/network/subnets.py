@@ -147,10 +147,11 @@ def _show_services(services: Sequence[ServiceAddressRow]) -> None:
     rows = []
     notes = []
     for service in services:
+        option = service["selection"] if service.get("selection") in ("failback", "balance") else ""
         for provider in service["providers"]:
             is_unchecked = provider["state"] == "daemon-down"
             state = "in use" if provider["used"] and not is_unchecked else provider["state"]
-            rows.append({**service, "provider": provider["name"], "state": state})
+            rows.append({**service, "provider": provider["name"], "state": state, "option": option})
             if provider["reason"]:
                 subject = f"{service['name']} in {service['mesh']}"
                 verb = "might not serve" if is_unchecked else "does not serve"
@@ -160,11 +161,12 @@ def _show_services(services: Sequence[ServiceAddressRow]) -> None:
         "ADDRESS": "address",
         "PORTS": "ports",
         "CHECK": "check",
+        "OPTION": "option",
         "PROVIDER": "provider",
         "MESH": "mesh",
         "STATE": "state",
     }
-    show_rows(rows, columns, optional=("CHECK",))
+    show_rows(rows, columns, optional=("CHECK", "OPTION"))
     for note in notes:
         report("note", note)
 

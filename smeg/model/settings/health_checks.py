@@ -49,8 +49,10 @@ def parse_check(text: str) -> HealthCheck:
         raise ValueError(f"needs a port from 1 to {MAX_PORT}")
 
     scheme, path = found["scheme"], found["path"] or ""
-    if scheme in ("http", "https"):
-        return HealthCheck(scheme, port, path or "/")
+    if scheme == "http":
+        return HealthCheck("http", port, path or "/")
+    if scheme == "https":
+        return HealthCheck("https", port, path or "/")
     if scheme == "tcp" and path:
         raise ValueError("has a path, which needs http or https")
     return HealthCheck(port=port, path=path)

@@ -56,12 +56,11 @@ class ServiceReport(Struct, frozen=True):
 
     @property
     def used(self) -> NodeKey | None:
-        """The provider to which this node's connections go. A healthy provider uses itself."""
-        if self.own in self.healthy:
-            return self.own
+        """The provider to which this node's connections go. A provider without a route uses itself."""
         prefix = ipv4.mapped(self.service.network)
         routes = self.view.routes.ipv4 if self.view.routes is not None else ()
-        return next((route.via for route in routes if route.prefix == prefix and route.via in self.offering), None)
+        provider = next((route.via for route in routes if route.prefix == prefix), self.own)
+        return provider if provider in self.offering else None
 
     def name_of(self, node: NodeKey) -> str:
         return "this node" if node == self.own else self.view.display_name(node)
@@ -88,6 +87,7 @@ class ServiceReport(Struct, frozen=True):
             "address": str(self.service.address),
             "ports": self.service.port_texts,
             "check": str(self.service.check),
+            "selection": self.service.selection.value,
             "providers": providers,
         }
 
