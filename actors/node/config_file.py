@@ -9,8 +9,9 @@ from pathlib import Path
 from actors.node import node_name
 from actors.node.overrides import with_overrides
 from smeg.config.configuration import Config
+from smeg.config.reading import read
 from smeg.config.userspace import check_userspace, ineffective_keys
-from smeg.config.variables import misspelt_variable_warnings
+from smeg.config.variables import given_variables, misspelt_variable_warnings
 from smeg.edges.disk.restored_name import load_restored_name
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.exit_setting import with_configured_exceptions
@@ -20,6 +21,8 @@ from smeg.edges.system.daemon_user import belongs_to_daemon
 from smeg.edges.underlay.proxy_password import password_damage
 from smeg.errors import LocalError
 from smeg.util.replacing import replace
+
+_EXCEPTIONS_VARIABLE = "SMEG_EXIT_EXCEPT"
 
 
 def read_config(path: Path | None, state_dir: Path | None = None, environ: Mapping[str, str] = os.environ) -> Config:
@@ -39,10 +42,17 @@ def _parse(source: ConfigSource, found: ConfigText) -> Config:
     return replace(config, state_dir=folder).with_damage(damage).with_damage(password_damage(folder))
 
 
-def _check_exceptions(config: Config) -> None:
-    if config.refused_exceptions:
-        message = "\n".join(f"exitExcept: {reason}" for reason in config.refused_exceptions)
-        raise LocalError("bad-configuration", message, "correct `exitExcept`; see `smeg-cli manual exit-nodes`")
+def _check_exceptions(config: Config, found: ConfigText, environ: Mapping[str, str]) -> None:
+    if not config.refused_exceptions:
+        return
+    if _EXCEPTIONS_VARIABLE in given_variables(environ):
+        mistakes = [f"{_EXCEPTIONS_VARIABLE}: {reason}" for reason in config.refused_exceptions.values()]
+    else:
+        lines = read(found.text).item_lines["exitExcept"]
+        refused = config.refused_exceptions.items()
+        mistakes = [f"{found.path}:{lines[entry]}: exitExcept: {reason}" for entry, reason in refused]
+    hint = "correct `exitExcept`; see `smeg-cli manual exit-nodes`"
+    raise LocalError("bad-configuration", "\n".join(mistakes), hint)
 
 
 class ConfigFile:
@@ -76,7 +86,7 @@ class ConfigFile:
         refused user in `exitExcept`."""
         text = self.source.read()
         config = with_overrides(_parse(self.source, text))
-        _check_exceptions(config)
+        _check_exceptions(config, text, self.environ)
         self._text = text
         self.delete_superseded_name()
         if not self._text.path:
@@ -94,7 +104,7 @@ class ConfigFile:
         found = self.source.read()
         config = self.source.parse(found)
         check_userspace(config)
-        _check_exceptions(with_configured_exceptions(config, daemon_uid=None))
+        _check_exceptions(with_configured_exceptions(config, daemon_uid=None), found, self.environ)
         if os.geteuid() == 0 and belongs_to_daemon(state_folder(config.state_dir)):
             refuse_exposed_files(config, found.path)
         file_warnings = lint(found.text, found.path, known_meshes(config.control_socket)) if found.path else []

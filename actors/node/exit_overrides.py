@@ -56,7 +56,8 @@ def _equivalent_command(config: Config) -> str:
 def refused_exception_problems(config: Config) -> list[Problem]:
     if not config.exit_use or not config.exit_in_force.use:
         return []
-    return [EXIT_EXCEPTION_REFUSED.problem(f"exitExcept: {reason}") for reason in config.refused_exceptions]
+    reasons = config.refused_exceptions.values()
+    return [EXIT_EXCEPTION_REFUSED.problem(f"exitExcept: {reason}") for reason in reasons]
 
 
 def exit_off_notes(config: Config) -> list[Problem]:

@@ -7,12 +7,12 @@ in `values.py`, the validators raise `ValueError`. The caller prepends the key, 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
 from ipaddress import IPv4Network, IPv6Network, ip_interface
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 from smeg.commands.argument_limits import LONGEST_ALERT_DELAY, MAX_ALERT_SELECTORS, SHORTEST_ALERT_DELAY
 from smeg.commands.shares import ShareRequest
+from smeg.config.options import OptionError, Options, check_option_names, optional, required
 from smeg.config.values import boolean, integer, label, normalised_text, one_of, seconds
 from smeg.documents.profile import NodeProfile, Service
 from smeg.errors import LocalError
@@ -22,16 +22,18 @@ from smeg.model.alerts.webhook import BodyFormat, WebhookUrl, webhook_url
 from smeg.model.routes.exit_choice import USER_PREFIX
 from smeg.model.routes.local_shares import LocalShares, read_network
 from smeg.util import notation
-from smeg.util.notation import short_repr
+from smeg.util.dns_labels import LABEL_RULE
+from smeg.util.notation import duration_text, short_repr
 
-Options = Mapping[str, str | list[str] | None]
-"""A mapping as the user wrote it."""
 ANY_EXIT = "any"
 NO_EXIT = "off"
 _EXIT_ALIASES = {"0": NO_EXIT, "1": ANY_EXIT, "disabled": NO_EXIT, "enabled": ANY_EXIT, "null": ""}
 """Values of `exitUse` that mean on, off or unset. Taken for an exit node's name, they would trigger the kill switch."""
 _SERVICE = re.compile(r"(?P<name>[^:/ ]+) ?: ?(?P<port>[^:/ ]+)(/(?P<protocol>[a-z]+))?")
-_T = TypeVar("_T")
+_BOOLEAN = "true or false"
+_NAME = f"a name: {LABEL_RULE}"
+_NETWORK = "a network such as 192.168.1.0/24"
+_ALERT_DELAY = f"a duration from {duration_text(SHORTEST_ALERT_DELAY)} to {duration_text(LONGEST_ALERT_DELAY)}"
 
 
 class ConfiguredShare(NamedTuple):
@@ -67,13 +69,13 @@ def share(value: str | None) -> ConfiguredShare:
 
 
 def share_with_options(options: Options) -> ConfiguredShare:
-    _check_option_names(options, required=["network"], optional=["as", "site", "translate", "bothWays"])
+    check_option_names(options, required=["network"], optional=["as", "site", "translate", "bothWays"])
     entry = ConfiguredShare(
-        network=_required(options, "network", _network),
-        also_as=_optional(options, "as", lambda value: str(_network(value)), default=""),
-        site=_optional(options, "site", label, default=""),
-        translate=_optional(options, "translate", boolean, default=True),
-        both_ways=_optional(options, "bothWays", boolean, default=False),
+        network=required(options, "network", _network, _NETWORK),
+        also_as=optional(options, "as", lambda value: str(_network(value)), _NETWORK, default=""),
+        site=optional(options, "site", label, _NAME, default=""),
+        translate=optional(options, "translate", boolean, _BOOLEAN, default=True),
+        both_ways=optional(options, "bothWays", boolean, _BOOLEAN, default=False),
     )
     return _validated(entry)
 
@@ -108,12 +110,12 @@ def service(value: str | None) -> Service:
 
 
 def service_with_options(options: Options) -> Service:
-    _check_option_names(options, required=["name", "port"], optional=["protocol", "text"])
+    check_option_names(options, required=["name", "port"], optional=["protocol", "text"])
     texts = options.get("text") or []
     return Service(
-        _required(options, "name", normalised_text).lower(),
-        _required(options, "port", integer(1, 65535)),
-        _optional(options, "protocol", normalised_text, "tcp").lower(),
+        required(options, "name", normalised_text, "a name such as http").lower(),
+        required(options, "port", integer(1, 65535), "a whole number from 1 to 65535"),
+        optional(options, "protocol", normalised_text, "tcp or udp", default="tcp").lower(),
         (texts,) if isinstance(texts, str) else tuple(texts),
     )
 
@@ -131,13 +133,13 @@ def webhook(value: str | None) -> Subscription:
 
 
 def webhook_with_options(options: Options) -> Subscription:
-    _check_option_names(options, required=["url"], optional=["as", "watch", "ignore", "after"])
+    check_option_names(options, required=["url"], optional=["as", "watch", "ignore", "after"])
     return Subscription(
-        url=_required(options, "url", _webhook_url),
-        format=_optional(options, "as", _body_format, default=None),
+        url=required(options, "url", _webhook_url, "the URL of a webhook"),
+        format=optional(options, "as", _body_format, "text or json", default=None),
         watch=_selectors(options, "watch"),
         ignore=_selectors(options, "ignore"),
-        after=_optional(options, "after", _alert_delay, default=DEFAULT_DELAY),
+        after=optional(options, "after", _alert_delay, _ALERT_DELAY, default=DEFAULT_DELAY),
     )
 
 
@@ -160,11 +162,14 @@ def _selectors(options: Options, name: str) -> tuple[str, ...]:
     value = options.get(name) or []
     texts = [value] if isinstance(value, str) else value
     if len(texts) > MAX_ALERT_SELECTORS:
-        raise ValueError(f"{name} has more than {MAX_ALERT_SELECTORS} values")
-    try:
-        return tuple(dict.fromkeys(map(selector, texts)))
-    except ValueError as error:
-        raise ValueError(f"{name} has a value that {error}") from None
+        raise OptionError(name, f"{name} has {len(texts)} values", f"at most {MAX_ALERT_SELECTORS}")
+    selectors = []
+    for index, text in enumerate(texts):
+        try:
+            selectors.append(selector(text))
+        except ValueError as error:
+            raise OptionError(name, f"{name} has a value that {error}", "a member or a tag", index) from None
+    return tuple(dict.fromkeys(selectors))
 
 
 def optional_label(value: str | None) -> str:
@@ -204,24 +209,3 @@ def exit_exception(value: str | None) -> str:
         # Rounding down would let more bypass the kill switch than the user may have meant.
         raise ValueError(f"is {short_repr(text)}, which has host bits (did you mean {network}?)")
     return str(unmapped(network) if isinstance(network, IPv6Network) else network)
-
-
-def _check_option_names(options: Options, required: list[str], optional: list[str]) -> None:
-    if unknown := [name for name in options if name not in (*required, *optional)]:
-        raise ValueError(f"is a mapping with {short_repr(unknown[0])} (its keys are {', '.join(required + optional)})")
-    if missing := [name for name in required if name not in options]:
-        raise ValueError(f"is a mapping without {missing[0]}")
-
-
-def _required(options: Options, name: str, check: Callable[[str | None], _T]) -> _T:
-    value = options[name]
-    if isinstance(value, list):
-        raise ValueError(f"{name} is a list")
-    try:
-        return check(value)
-    except ValueError as error:
-        raise ValueError(f"{name} {error}") from None
-
-
-def _optional(options: Options, name: str, check: Callable[[str | None], _T], default: _T) -> _T:
-    return _required(options, name, check) if name in options else default

@@ -5,7 +5,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from smeg.config import command_keys
+from smeg.config.options import Options
 from smeg.config.values import Check, boolean, hook, integer, one_of, prefix_rule, seconds
 from smeg.util import notation
 from smeg.util.notation import duration_text, series
@@ -16,7 +16,7 @@ class ValueType(Struct, frozen=True):
     """The type and range, in words."""
     check: Check
     unit: str = ""
-    check_mapping: Callable[[command_keys.Options], object] | None = None
+    check_mapping: Callable[[Options], object] | None = None
     """The validator for a value written as a mapping. None if mappings are not accepted."""
     check_list: Callable[[list[Any]], None] = lambda values: None
     """Validates a list as a whole, after each item has been validated."""

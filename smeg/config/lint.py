@@ -10,6 +10,8 @@ from smeg.config.keys import MESHES
 from smeg.config.predecessor import EXIT_WARNING
 from smeg.config.reading import read
 from smeg.config.reloading import overruled_keys
+from smeg.model.alerts.formats import heartbeat_monitor
+from smeg.model.alerts.subscription import Subscription
 from smeg.model.per_mesh_config import unmatched_keys
 
 
@@ -23,6 +25,10 @@ def lint(text: str, source: str, meshes: Mapping[str, str] | None) -> list[str]:
             warnings.append((parsed.lines["metricsListen"], warning))
     if parsed.values.get("advertise_defaults"):
         warnings.append((parsed.lines["advertiseDefaults"], f"advertiseDefaults: {EXIT_WARNING}"))
+    for path, lines in parsed.item_lines.items():
+        for value, line in lines.items():
+            if isinstance(value, Subscription) and (monitor := heartbeat_monitor(value.url)) and not value.format:
+                warnings.append((line, f'{path}: {monitor} counts every post as a success, also "nas is offline"'))
     warnings += ((parsed.lines[name], warning) for name, warning in overruled_keys(parsed.values).items())
     if meshes is not None:
         for name in unmatched_keys(parsed.meshes, meshes):

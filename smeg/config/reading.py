@@ -12,6 +12,7 @@ from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 from smeg.config.declaration import Key
 from smeg.config.foreign_keys import NO_LONGER_USED, OTHER_VPN_KEYS
 from smeg.config.keys import KEYS, MAX_FILE_LENGTH, MAX_MESHES, MESHES, PER_MESH_KEYS
+from smeg.config.options import OptionError
 from smeg.config.values import label
 from smeg.config.yaml_nodes import is_empty, line_of, scalar, shown_key
 from smeg.config.yaml_reader import YamlReader, read_with_diagnostics
@@ -44,6 +45,8 @@ class ParsedFile(YamlReader):
         self.lines: dict[str, int] = {}
         self.mesh_lines: dict[str, int] = {}
         self.lines_in_mesh: dict[str, dict[str, int]] = {}
+        self.item_lines: dict[str, dict[object, int]] = {}
+        """By the path of a key that takes a list, the line of each of its values."""
         self._suggestions_left = _MAX_SUGGESTIONS
         root = self._root(MAX_FILE_LENGTH, _EXPECTED_SYNTAX)
         if root is not None:
@@ -102,14 +105,18 @@ class ParsedFile(YamlReader):
         says_none = isinstance(node, ScalarNode) and node.value.strip().lower() == "none"
         if says_none and key.may_be_none:
             nodes = []
-        found: list[object] = []
+        lines = self.item_lines[path] = {}
         for item in nodes:
-            found += self._item(key, path, item)
+            for value in self._item(key, path, item):  # One, or none after an error.
+                if value in lines:
+                    mistake = f"has a value twice; the first is on line {lines[value]}"
+                    self.add_mistake(line_of(item), path, mistake, "different values")
+                lines.setdefault(value, line_of(item))
 
-        distinct = len(set(found))
-        if len(found) > key.max_values or distinct < len(found):
-            mistake = f"has {len(found)} values, {distinct} of them different"
-            self.add_mistake(line_of(node), path, mistake, f"at most {key.max_values} different ones")
+        found = list(lines)
+        if len(found) > key.max_values:
+            first_surplus = found[key.max_values]
+            self.add_mistake(lines[first_surplus], path, f"has {len(found)} values", f"at most {key.max_values}")
         else:
             try:
                 key.type.check_list(found)
@@ -125,9 +132,14 @@ class ParsedFile(YamlReader):
         try:
             options = {name: _option_value(name, item) for name, (_, item) in entries.items()}
             return [key.type.check_mapping(options)]
+        except OptionError as error:
+            line, item = entries[error.name]
+            if error.index is not None and isinstance(item, SequenceNode):
+                line = line_of(item.value[error.index])
+            self.add_mistake(line, path, str(error), error.expected or key.type.expected)
         except ValueError as error:
             self.add_mistake(line_of(node), path, str(error), key.type.expected)
-            return []
+        return []
 
     def _report_unknown(self, line: int, name: str, value: Node, prefix: str, allowed: _AllowedKeys) -> None:
         if name in NO_LONGER_USED:
@@ -142,12 +154,12 @@ class ParsedFile(YamlReader):
 
 
 def _option_value(name: str, node: Node) -> str | list[str] | None:
-    """The value of the option `name` in a list item that is a mapping. Raises `ValueError`."""
+    """The value of the option `name` in a list item that is a mapping. Raises `OptionError`."""
     if isinstance(node, ScalarNode):
         return scalar(node)
     if isinstance(node, SequenceNode) and all(isinstance(item, ScalarNode) for item in node.value):
         return [scalar(item) or "" for item in node.value]
-    raise ValueError(f"is a mapping whose {shown_key(name)} is neither text nor a list of texts")
+    raise OptionError(name, f"is a mapping whose {shown_key(name)} is neither text nor a list of texts")
 
 
 def _suggestion(name: str, value: Node, allowed: _AllowedKeys) -> str:

@@ -69,15 +69,16 @@ def read_exceptions(texts: Collection[str], daemon_uid: int) -> ExitExceptions:
         raise LocalError("bad-argument", f"an exception is not valid: it {error}", hint) from None
     exceptions, refusals = _look_up(entries, daemon_uid)
     if refusals:
-        raise LocalError("bad-argument", refusals[0], "run the app as its own user, which `useradd` creates")
+        first = next(iter(refusals.values()))
+        raise LocalError("bad-argument", first, "run the app as its own user, which `useradd` creates")
     return exceptions
 
 
-def _look_up(entries: Collection[str], daemon_uid: int | None) -> tuple[ExitExceptions, tuple[str, ...]]:
-    """The accepted entries, sorted so that equal lists compare equal, and the reason for each refusal."""
+def _look_up(entries: Collection[str], daemon_uid: int | None) -> tuple[ExitExceptions, dict[str, str]]:
+    """The accepted entries, sorted so that equal lists compare equal, and the reason for each refused one."""
     networks = set()
     users = set()
-    refusals = []
+    refusals = {}
     for entry in entries:
         if not entry.startswith(USER_PREFIX):
             networks.add(ip_network(entry))
@@ -85,10 +86,10 @@ def _look_up(entries: Collection[str], daemon_uid: int | None) -> tuple[ExitExce
         try:
             users.add(excepted_user_id(entry.removeprefix(USER_PREFIX), daemon_uid))
         except ValueError as error:
-            refusals.append(f"{entry} cannot bypass the exit node: {error}")
+            refusals[entry] = f"{entry} cannot bypass the exit node: {error}"
 
     ordered = sorted(networks, key=lambda network: (network.version, int(network.network_address), network.prefixlen))
-    return ExitExceptions(tuple(ordered), tuple(sorted(users))), tuple(refusals)
+    return ExitExceptions(tuple(ordered), tuple(sorted(users))), refusals
 
 
 def excepted_user_id(name_or_id: str, daemon_uid: int | None) -> int:

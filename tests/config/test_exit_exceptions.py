@@ -122,3 +122,13 @@ def test_a_refused_user_in_the_key_fails_a_check_and_a_reload_but_not_the_start(
     config = source.read()
     assert config.exit_in_force.exceptions == ExitExceptions((ip_network(BANK),))
     assert [problem.code for problem in refused_exception_problems(config)] == ["exit-exception-refused"]
+
+
+def test_a_refused_user_is_reported_where_it_was_written(file, tmp_path):
+    source = file(f"\n  {BANK},\n  user:stranger,\n  user:backup,\n  user:0")
+    for strict in (source.check, source.reload):
+        with pytest.raises(LocalError, match=r"node.yaml:5: exitExcept: user:stranger .*\n.*node.yaml:7: .* is root"):
+            strict()
+    environ = {"HOME": str(tmp_path), "SMEG_EXIT_EXCEPT": "user:toor"}
+    with pytest.raises(LocalError, match=r"^SMEG_EXIT_EXCEPT: user:toor cannot"):
+        ConfigFile(tmp_path / "node.yaml", tmp_path / "state", environ).check()

@@ -95,7 +95,7 @@ def test_an_exit_off_from_before_the_key_does_not_count() -> None:
     ("text", "mistake"),
     [
         ("share: [10.1.0.0/24, {network: 10.1.0.0/24, site: a}]", "has 10.1.0.0/24 twice"),
-        ("share: {network: 10.1.0.0/24, both-ways: true}", "its keys are .*bothWays"),
+        ("share: {network: 10.1.0.0/24, both-ways: true}", "the keys .*bothWays"),
         ("share: {network: 10.1.0.0/24, as: 10.2.0.0/16}", "cannot be the mapped subnet of"),
         ("services: [http:80, http:81]", "has http/tcp twice"),
         ("services: {name: http}", "without port"),
