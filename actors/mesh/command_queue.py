@@ -86,7 +86,7 @@ class CommandQueue:
             return behaviours.role.test_ports(request, now)
         if command is JOIN_MESH:
             return join_again(behaviours.context, behaviours.role, behaviours.membership, behaviours.contacts, request)
-        dns_commands = DnsRecordCommands(self._context, request.dns_zone, request.mesh_zones, behaviours.renewer)
+        dns_commands = DnsRecordCommands(self._context, request.dns_zone, request.mesh_zones)
         handler = handler_for(command, self._context, (*behaviours.with_commands, dns_commands))
         committer.commit(handler(request.arguments), request.request_id)
         return []

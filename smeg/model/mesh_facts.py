@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import cached_property
-from ipaddress import IPv4Address, IPv4Network, IPv6Address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from math import inf
 
 from msgspec import Struct, field
@@ -34,6 +34,7 @@ from smeg.model.routes.shares import (
 )
 from smeg.model.routes.site_order import RouterRanks, first_sites, router_ranks
 from smeg.model.routes.sites import Sites
+from smeg.model.service_permissions import ServicePermissions
 from smeg.model.settings.dns_records import SubnetHost
 from smeg.model.settings.guest_members import GuestMembers
 from smeg.model.settings.merged_state import NO_CLOCK
@@ -101,9 +102,17 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         return self.network[number] if number else None
 
     @cached_property
+    def service_permissions(self) -> ServicePermissions:
+        return ServicePermissions(self.network, self.settings.service_addresses.values())
+
+    @cached_property
+    def served_addresses(self) -> Mapping[NodeKey, set[IPv6Network]]:
+        return self.service_permissions.addresses()
+
+    @cached_property
     def shares(self) -> Mapping[NodeKey, tuple[Share, ...]]:
-        """The IPv4 subnets that each member shares, as far as its certificate allows them."""
-        return allowed_shares(self.members, self.annexes)
+        """The IPv4 subnets and service addresses that each member shares, as far as it may."""
+        return allowed_shares(self.members, self.annexes, self.service_permissions.may_share)
 
     @cached_property
     def router_ranks(self) -> RouterRanks:
@@ -135,9 +144,9 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
         # A service keeps its address without a healthy provider, because nginx does not start if a name is unknown.
         held = set(mapped_subnets.values())
-        for service in self.settings.service_addresses.values():
-            if service.network not in held:
-                mapped_subnets[service.name, service.network] = service.network
+        for network, service in self.service_permissions.holders.items():
+            if network not in held:
+                mapped_subnets[service.name, network] = network
         return Sites(mapped_subnets, first_sites(self.shares, self.router_ranks))
 
     @cached_property

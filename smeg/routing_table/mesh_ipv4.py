@@ -256,9 +256,9 @@ class MeshIpv4:
         return False
 
     def _choose_mapped_subnets(self, facts: MeshFacts, wanted: Collection[Share], now: float) -> None:
-        """Set `shares` to the `wanted` subnets that the certificate allows, with mapped subnets where possible."""
-        grant = facts.members[self._own].certified.grant
-        allowed = [share for share in wanted if subnets.may_share(grant, share)]
+        """Set `shares` to the `wanted` subnets that this node may share, with mapped subnets where possible."""
+        own = facts.members[self._own]
+        allowed = [share for share in wanted if facts.service_permissions.may_share(own, share)]
         self.refused = frozenset(share.network for share in wanted) - {share.network for share in allowed}
         if not allowed:
             self.shares = ()

@@ -17,6 +17,7 @@ from smeg.model.membership.published_ports import published_ports
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.route_policy import PrefixFilter
 from smeg.model.routes.shares import MAX_SHARES, Share
+from smeg.model.service_permissions import share_of
 from smeg.model.settings.service_addresses import ServiceAddress
 
 IN_USERSPACE = "it uses userspace networking"
@@ -42,7 +43,7 @@ class ProvidedServices:
 
     @property
     def shares(self) -> list[Share]:
-        return [_share(service) for service in self.healthy]
+        return [share_of(service) for service in self.healthy]
 
     @property
     def offers(self) -> frozenset[IPv6Network]:
@@ -54,8 +55,8 @@ class ProvidedServices:
         return tuple(check for check in checks if check is not None)
 
     def among(self, shares: Collection[Share]) -> tuple[ServiceAddress, ...]:
-        """The healthy services that are in `shares`. The others lack a grant, or have lost their address."""
-        return tuple(service for service in self.healthy if _share(service) in shares)
+        """The healthy services that are in `shares`. The others wait for the initial sync."""
+        return tuple(service for service in self.healthy if share_of(service) in shares)
 
     def without_services(self, shares: Collection[Share]) -> tuple[Share, ...]:
         locations = {share.location for share in self.shares}
@@ -64,7 +65,7 @@ class ProvidedServices:
     def inherit(self, facts: MeshFacts) -> None:
         """Adopt the offers that this node published before its restart."""
         published = {share.location for share in facts.shares.get(self._own, ())}
-        self.healthy = tuple(service for service in self._named(facts) if _share(service).location in published)
+        self.healthy = tuple(service for service in self._named(facts) if share_of(service).location in published)
 
     def update(self, facts: MeshFacts, exports: PrefixFilter, shared_subnets: int) -> None:
         """Update `healthy` and `failures`. This node's other `shared_subnets` count towards the same limit."""
@@ -99,7 +100,7 @@ class ProvidedServices:
         self.failures = failures
 
     def _named(self, facts: MeshFacts) -> list[ServiceAddress]:
-        return [service for service in facts.settings.service_addresses.values() if self._own in service.providers]
+        return facts.service_permissions.provided_by(self._own)
 
     def _verdict(self, service: ServiceAddress) -> str | None:
         """Why the check fails. Empty if it passes or the service has none, and None if that is not known yet."""
@@ -113,8 +114,3 @@ class ProvidedServices:
             return None
         host = f"{service.name}.{self.domain}"
         return m.ServiceCheck(service.address, self.own_address, service.check_port, service.check.path, host)
-
-
-def _share(service: ServiceAddress) -> Share:
-    """The address is its own mapped subnet, so it never moves and no import filter applies to it."""
-    return Share(service.network, site=service.name, mapped_subnet=service.network)

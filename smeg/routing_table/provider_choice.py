@@ -53,7 +53,7 @@ class ProviderChoice:
 
         chosen = {}
         awaited = {}
-        for service in facts.settings.service_addresses.values():
+        for service in facts.service_permissions.holders.values():
             offering = offers.get((service.name, service.network), {})
             previous = before.get(service.network)
             best = best_routers(

@@ -183,7 +183,8 @@ class RoutedMesh:
             self._must_send_routes = True
 
     def update_impaired_routers(self) -> None:
-        self.impaired_routers = self.ipv4.impaired = impaired_subnets(self.facts.members, self.facts.annexes)
+        impaired = impaired_subnets(self.facts.members, self.facts.annexes, self.facts.served_addresses)
+        self.impaired_routers = self.ipv4.impaired = impaired
 
     def update_site_routers(self, offers: Collection[IPv6Network]) -> None:
         """Find the LAN addresses of the other live routers of this node's subnets."""
@@ -218,9 +219,7 @@ class RoutedMesh:
         exported = [share for share in configured if self.policy.exports.permits(share.network)]
         wanted = routable_shares(exported, lost)
         self._update_services(shared_subnets=len(wanted))
-        # A new provider's certificate comes a moment after the setting, which must not count as a refused subnet.
-        granted = [share for share in self.services.shares if self.may_offer(mapped(share.network))]
-        wanted = (*wanted, *granted)
+        wanted = (*wanted, *self.services.shares)
 
         self.ipv4.set_policy(self.policy)
         self.ipv4.ranks.update(self.facts, exported, self.ipv4.initial_sync)
@@ -368,7 +367,8 @@ class RoutedMesh:
     def may_offer(self, prefix: IPv6Network) -> bool:
         granted = self.grant(self._own)
         is_exported = prefix == DEFAULT_ROUTE or self.policy.exports.permits(unmapped(prefix))
-        return is_exported and granted is not None and may_advertise(granted, prefix)
+        is_served = prefix in self.facts.served_addresses.get(self._own, ())
+        return is_exported and granted is not None and (is_served or may_advertise(granted, prefix))
 
     def admit_advertisement(self, advertisement: Advertisement) -> bool:
         """Apply the export filter and the certificate's limits, and update `forbidden_by_certificate`.

@@ -154,6 +154,6 @@ def test_providers_that_have_not_reported_a_check_raise_no_alarm(home, monkeypat
     home.run(5)
     assert list(notes(vps)) == ["no-provider"]
     # A simulated check takes no time, so hide the results to get the moment before the first one.
-    monkeypatch.setattr("smeg.model.provider_states.withheld_offers", lambda members, annexes: {})
+    monkeypatch.setattr("smeg.model.provider_states.withheld_offers", lambda *_: {})
     assert providers(vps) == {"web1": "pending", "web2": "pending"}
     assert notes(vps) == {}

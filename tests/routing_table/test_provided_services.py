@@ -218,10 +218,12 @@ def test_a_service_with_only_udp_ports_has_no_check():
     assert world.provider_for(world.user) == "web"
 
 
-def test_a_provider_whose_grant_has_not_arrived_translates_nothing_and_has_no_problem():
+def test_a_provider_needs_no_permission_in_its_certificate():
     world = World(given=grant())
+    world.report_checks(world.web, REFUSED)
+    assert world.withheld(world.web) == {world.prefix: REFUSED}
     world.serve(world.web)
-    assert world.translated(world.web) == ()
+    assert world.provider_for(world.user) == "web"
     assert world.web.problems[world.mesh] == []
 
 

@@ -17,7 +17,7 @@ from actors.control.reports.details import describe_host_or_record
 from actors.control.reports.members.device_files import DeviceFiles
 from actors.control.reports.members.rows import absent_rows, device_rows, only_of_owner
 from actors.control.reports.routes.exits import exit_list
-from actors.control.reports.routes.shares import require_agreement_on_first_site, share_list
+from actors.control.reports.routes.shares import require_agreement_on_first_site, require_room_for_share, share_list
 from actors.control.reports.shared.lookup import check_name_is_free, node_label
 from actors.control.reports.status.convergence import check_convergence
 from actors.control.reports.status_cache import StatusCache
@@ -138,6 +138,7 @@ def _shares(query: Query, arguments: shares.SharesRequest) -> shares.ShareList:
     if networks and "site" in arguments:
         for view in cache.meshes.values():
             require_agreement_on_first_site(view, cache.node, cache.policy, networks[0], arguments["site"])
+            require_room_for_share(view, cache.node, cache.policy, networks[0])
     return share_list(cache.meshes.values(), cache.node, cache.policy, networks)
 
 

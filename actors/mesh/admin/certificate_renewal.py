@@ -210,28 +210,21 @@ class CertificateRenewer(Behaviour):
                 outdated.append(member)
         return outdated
 
-    def offer(self, member: Member, grant: Grant, is_required: bool = True) -> None:
-        """Offer a member a certificate with other permissions. If the annex is full, this raises `LocalError`, or does
-        nothing if the certificate is not required."""
+    def sign_offer(self, member: Member, grant: Grant, is_required: bool) -> NodeCertificate | None:
+        """Sign a certificate with other permissions, for `offer`. If the annex is full, this raises `LocalError`, or
+        returns None if the certificate is not required."""
         certificate = self._sign(member, grant)
         if self._fits(certificate):
-            self._pending[member.key] = certificate
-            self._check_at = _AT_ONCE
-        elif is_required:
+            return certificate
+        if is_required:
             hint = "try again when the nodes that you changed earlier are online"
             raise LocalError("busy", "too many nodes have not received their new certificates yet", hint)
+        return None
 
-    def try_offer_all(self, grants: Iterable[tuple[Member, Grant]]) -> bool:
-        """Offer each member a certificate with other permissions, or none of them if the annex is too full."""
-        certificates = {member.key: self._sign(member, grant) for member, grant in grants}
-        if not certificates:
-            return True
-        pending = self._pending | certificates
-        if sum(len(each.document.raw) for each in pending.values()) > ANNEX_BYTES:
-            return False
-        self._pending = pending
+    def offer(self, certificate: NodeCertificate) -> None:
+        """This cannot be rolled back."""
+        self._pending[certificate.key] = certificate
         self._check_at = _AT_ONCE
-        return True
 
     def _fits(self, certificate: NodeCertificate) -> bool:
         others = (each for node, each in self._pending.items() if node != certificate.key)

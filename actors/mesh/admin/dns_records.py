@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_network
 
-from actors.mesh.admin.certificate_renewal import CertificateRenewer
 from actors.mesh.admin.name_targets import TargetFinder
 from actors.mesh.admin.service_definitions import define_service, service_changes, service_warnings
 from actors.mesh.admin.service_signing import ServiceSigner
@@ -37,13 +36,9 @@ from smeg.util.domains import DEFAULT_ZONE, MAX_DOMAINS, closest
 
 
 class DnsRecordCommands:
-    """Handles one request. `zone` is this host's `dnsZone`, and `mesh_zones` are the zones of all its meshes.
-    Only the node's running `renewer` can give the providers of a service their certificates."""
+    """Handles one request. `zone` is this host's `dnsZone`, and `mesh_zones` are the zones of all its meshes."""
 
-    def __init__(
-        self, context: MeshContext, zone: str, mesh_zones: Sequence[str], renewer: CertificateRenewer | None = None
-    ) -> None:
-        self._renewer = renewer or CertificateRenewer(context)
+    def __init__(self, context: MeshContext, zone: str, mesh_zones: Sequence[str]) -> None:
         self._context = context
         self._directory = context.directory
         self._zone = zone
@@ -68,10 +63,9 @@ class DnsRecordCommands:
 
     @method_handles(commands.ADD_SERVICE_ADDRESS)
     def add_service(self, arguments: commands.AddServiceAddressRequest) -> Change[commands.ChangedServiceAddress]:
-        """Repeating the command also grants again what a provider has lost, and resolves a conflict."""
+        """Repeating the command resolves a conflict."""
         self._context.authority.require_admin()
         settings = self._context.facts.settings
-        signer = ServiceSigner(self._context, self._renewer)
         service = define_service(self._context, self._parse_key(arguments["name"]), arguments)
         current = settings.service_addresses.get(service.name)
         is_redefined = not service.is_defined_like(current)
@@ -90,17 +84,16 @@ class DnsRecordCommands:
             ports=service.port_texts,
             warnings=list(service_warnings(self._context, service)),
             changes=service_changes(self._context, service),
-            changed=is_redefined or has_conflict or not signer.is_granted(service),
+            changed=is_redefined or has_conflict,
         )
         if not response["changed"]:
-            self._context.committer.raise_if_write_failed()  # An earlier command may have failed to save the grants.
             return Change(response=response)
 
         write, documents = self._sign_write(service.name, service.record)
-        entry = signer.sign_service(service, write)
+        entry = ServiceSigner(self._context).sign_service(service, write)
         # Publish the entry first. Otherwise a provider would briefly see the record without it, and stop serving.
-        documents = tuple(dict.fromkeys((*entry.documents, *documents)))
-        return Change(documents=documents, response=response, waits_for_annexes=entry.waits_for_annexes)
+        documents = tuple(dict.fromkeys((*entry, *documents)))
+        return Change(documents=documents, response=response)
 
     @method_handles(commands.FORWARD_DOMAIN)
     def forward(self, arguments: commands.ForwardDomainRequest) -> Change[commands.ChangedName]:
@@ -141,11 +134,9 @@ class DnsRecordCommands:
     def _with_ended_services(
         self, key: str, documents: tuple[bytes, ...], response: commands.ChangedName
     ) -> Change[commands.ChangedName]:
-        """Complete a write of `key`: drop the entries of the services that have ended, and revoke their grants."""
-        ended = ServiceSigner(self._context, self._renewer).drop_ended(key if response["changed"] else None)
-        documents = tuple(dict.fromkeys((*documents, *ended.documents)))
-        response["changed"] = bool(documents)
-        return Change(documents=documents, response=response, waits_for_annexes=ended.waits_for_annexes)
+        """Complete a write of `key`: drop the entries of the services that have ended."""
+        ended = ServiceSigner(self._context).drop_ended(key) if response["changed"] else ()
+        return Change(documents=tuple(dict.fromkeys((*documents, *ended))), response=response)
 
     def _finder(self, arguments: commands.TargetArguments) -> TargetFinder:
         labels = (self._directory.mesh_name, self._context.mesh)

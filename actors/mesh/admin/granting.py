@@ -28,7 +28,7 @@ from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
 from smeg.commands.meshes import DEVICES_LOST
 from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id
-from smeg.documents.certificates import CERTIFICATE_LIFETIME, Grant, Role
+from smeg.documents.certificates import CERTIFICATE_LIFETIME, Grant, NodeCertificate, Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.documents.restrictions import Restriction
@@ -39,6 +39,7 @@ from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.permission_rows import grant_as_json
 from smeg.model.settings import restrictions, tags
 from smeg.problems.clock_check import utc_text
+from smeg.util.core import Message
 from smeg.util.notation import first_few
 from smeg.util.replacing import replace
 
@@ -69,9 +70,8 @@ class GrantCommands:
             documents += restricting.sign_restriction(context, setting, member.restriction, restriction)
         cancelled = tokens_undoing(context, member.key, _withdrawal(context, member, restriction, arguments))
         documents += sign_cancellations(context, cancelled)
-        # An offered certificate cannot be rolled back, so this comes after everything that may refuse the command.
-        is_offered = self._offer_if_needed(member, after, arguments)
-        changed = is_offered or bool(documents)
+        certificate = self._sign_if_needed(member, after, arguments)
+        changed = certificate is not None or bool(documents)
         if not changed:
             context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
 
@@ -79,7 +79,7 @@ class GrantCommands:
         response: NodePermissions = {
             "name": member.record.name,
             "node": node_id(member.key),
-            **grant_as_json(after),
+            **grant_as_json(context.facts.service_permissions.without_copies(after)),
             "tags": all_tags,
             "device": False,
             "ends": restriction.ends,
@@ -88,18 +88,30 @@ class GrantCommands:
             "already": not changed,
             "changed": changed,
         }
-        return Change(documents=tuple(dict.fromkeys(documents)), response=response, waits_for_annexes=is_offered)
+        change = Change(documents=tuple(dict.fromkeys(documents)), response=response)
+        return change if certificate is None else self._with_offer(change, certificate)
 
-    def _offer_if_needed(self, member: Member, wanted: Grant, arguments: GrantRequest) -> bool:
-        """Returns whether a certificate was offered. A revocation takes effect without it, by the restriction."""
+    def _sign_if_needed(self, member: Member, wanted: Grant, arguments: GrantRequest) -> NodeCertificate | None:
+        """A revocation takes effect without a certificate too, by the restriction."""
         newest = self._renewer.newest_certificate(member)
         is_outdated = restricting.changes_permissions(arguments) and wanted != newest.grant
-        if is_outdated or wanted != self._renewer.newest_grant(member):
-            admin, _ = self._context.authority.admin()
-            extended = max(wanted.expires, self._context.wall() + CERTIFICATE_LIFETIME)
-            expires = min(extended, admin.grant.expires)
-            self._renewer.offer(member, replace(wanted, expires=expires), is_required=not _only_restricts(arguments))
-        return self._renewer.newest_certificate(member) != newest
+        if not is_outdated and wanted == self._renewer.newest_grant(member):
+            return None
+        admin, _ = self._context.authority.admin()
+        extended = max(wanted.expires, self._context.wall() + CERTIFICATE_LIFETIME)
+        grant = replace(wanted, expires=min(extended, admin.grant.expires))
+        return self._renewer.sign_offer(member, grant, is_required=not _only_restricts(arguments))
+
+    def _with_offer(self, change: Change[NodePermissions], certificate: NodeCertificate) -> Change[NodePermissions]:
+        """An offer cannot be rolled back, so it waits until the documents are saved."""
+
+        def offer(now: float) -> list[Message]:
+            self._renewer.offer(certificate)
+            return []
+
+        if not change.documents:
+            self._renewer.offer(certificate)
+        return replace(change, waits_for_annexes=True, on_saved=offer)
 
 
 def _only_restricts(arguments: GrantRequest) -> bool:

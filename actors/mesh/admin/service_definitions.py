@@ -38,8 +38,8 @@ def define_service(context: MeshContext, name: str, arguments: AddServiceAddress
 
     texts = arguments.get("providers") or []
     providers = kept.providers if kept is not None and not texts else _read_providers(context, name, texts)
-    address = _choose_address(context.facts, name)
-    service = ServiceAddress(name, address, providers, ports, check, selection=selection)
+    address, since = _choose_address(context, name)
+    service = ServiceAddress(name, address, providers, ports, check, selection=selection, since=since)
     if option := new_option(service, current):
         require_upgraded_members(context.directory, option)
     return service
@@ -115,20 +115,17 @@ def _check_has_room(facts: MeshFacts, member: Member, name: str) -> None:
         raise LocalError("bad-argument", message, "choose another provider")
 
 
-def _choose_address(facts: MeshFacts, name: str) -> IPv4Address:
-    """The address that the service has, or else the first free one from a hash of its name."""
+def _choose_address(context: MeshContext, name: str) -> tuple[IPv4Address, int]:
+    """The address that the service has, or else the first free one from a hash of its name; and since when."""
+    facts = context.facts
     # Another admin may have changed the mesh's network without knowing of a service.
-    services = {key: each for key, each in facts.settings.service_addresses.items() if each.address in facts.network}
-    taken = {each.address for key, each in services.items() if key != name}
-    if name in services and services[name].address not in taken:
-        return services[name].address
+    holders = {each.name: each for each in facts.service_permissions.holders.values() if each.address in facts.network}
+    if name in holders:
+        return holders[name].address, holders[name].since
 
-    subnet = max((each.subnet for each in services.values()), default=None) or _highest_free_subnet(facts)
-    # The providers of a service that was just removed may still offer its address.
-    taken |= {
-        mapped[0] for share, mapped in facts.mapped_subnets.items() if _is_service(facts, share) and share.site != name
-    }
-    return _hashed_free_address(name, subnet, taken)
+    subnet = max((each.subnet for each in holders.values()), default=None) or _highest_free_subnet(facts)
+    taken = {each.address for each in holders.values()}
+    return _hashed_free_address(name, subnet, taken), context.setting_signer.mesh_time()
 
 
 def _hashed_free_address(name: str, subnet: IPv4Network, taken: Container[IPv4Address]) -> IPv4Address:
@@ -156,9 +153,4 @@ def _all_shares(facts: MeshFacts) -> Iterator[Share]:
 
 
 def _is_service(facts: MeshFacts, share: Share) -> bool:
-    """Whether this is a provider's offer, even for a service that has just been removed."""
-    return (
-        share.mapped_subnet == share.network
-        and share.network.prefixlen == 32
-        and share.network.subnet_of(facts.network)
-    )
+    return share.network in facts.service_permissions.holders

@@ -36,6 +36,8 @@ _MAX_IMPAIRMENT_REASONS = 4
 _NO_ROUTER = "it has no route there"
 Withheld = Mapping[IPv6Network, str]
 """The reason for each offer, as a clause in which "it" is the member."""
+Served = Mapping[NodeKey, Collection[IPv6Network]]
+"""The service addresses of each provider (`MeshFacts.served_addresses`)."""
 
 
 def body(withheld: Withheld, impaired: Withheld | None = None, unserved: Collection[IPv6Network] = ()) -> bytes:
@@ -124,27 +126,30 @@ def read_silent_neighbours(reason: str) -> list[IPv4Address | IPv6Address]:
     return addresses
 
 
-def withheld_offers(members: Members, annexes: Annexes) -> dict[NodeKey, Withheld]:
-    """The offers that each member withholds, as far as its certificate allows them."""
-    return _allowed(members, annexes, read_body)
+def withheld_offers(members: Members, annexes: Annexes, served: Served | None = None) -> dict[NodeKey, Withheld]:
+    """The offers that each member withholds, as far as its certificate or `served` allows them."""
+    return _allowed(members, annexes, read_body, served or {})
 
 
-def impaired_subnets(members: Members, annexes: Annexes) -> dict[NodeKey, Withheld]:
-    """The subnets that each member offers only as a last resort, as far as its certificate allows them."""
-    return _allowed(members, annexes, read_impaired)
+def impaired_subnets(members: Members, annexes: Annexes, served: Served | None = None) -> dict[NodeKey, Withheld]:
+    """The subnets that each member offers only as a last resort, as far as its certificate or `served` allows them."""
+    return _allowed(members, annexes, read_impaired, served or {})
 
 
 def unserved_subnets(members: Members, annexes: Annexes) -> dict[NodeKey, Withheld]:
     """The subnets that each member lists as `unserved`, as far as its certificate allows them."""
-    return _allowed(members, annexes, read_unserved)
+    return _allowed(members, annexes, read_unserved, served={})
 
 
-def _allowed(members: Members, annexes: Annexes, read: Callable[[bytes], Withheld]) -> dict[NodeKey, Withheld]:
+def _allowed(
+    members: Members, annexes: Annexes, read: Callable[[bytes], Withheld], served: Served
+) -> dict[NodeKey, Withheld]:
     found: dict[NodeKey, Withheld] = {}
     for node in sorted(node for node in annexes_with_label(annexes, LABEL) if node in members):
         grant = members.table[node].certified.grant
         listed = read(annexes[node][LABEL].body)
-        allowed = {prefix: reason for prefix, reason in listed.items() if may_advertise(grant, prefix)}
+        services = served.get(node, ())
+        allowed = {prefix: why for prefix, why in listed.items() if prefix in services or may_advertise(grant, prefix)}
         if allowed:
             found[node] = allowed
     return found

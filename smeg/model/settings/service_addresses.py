@@ -22,6 +22,7 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta, Struct
 
+from smeg.documents.certificates import MAX_TIME
 from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.documents.version_vectors import ChangeId
 from smeg.model.settings.dns_records import MAX_PORT, DnsRecord, SubnetHost
@@ -80,8 +81,8 @@ class ServiceAddress(Struct, frozen=True):
     ports: tuple[PortRange, ...]
     """In the order in which the admin gave them."""
     check: HealthCheck = HealthCheck()
-    granted: tuple[NodeKey, ...] = ()
-    """The providers whose permission to advertise the address was granted for this service, and ends with it."""
+    since: int = 0
+    """When it got its address, in seconds since 1970. 0 if 1.9.0 has written the entry."""
     selection: Selection = Selection.ANY
 
     @property
@@ -148,7 +149,7 @@ class _Entry(Struct, omit_defaults=True):
     providers: _Keys
     ports: Annotated[list[PortRange], Meta(min_length=1, max_length=MAX_PORT_RANGES)]
     check: str = ""
-    granted: _Keys = []
+    since: Annotated[int, Meta(ge=0, le=MAX_TIME)] = 0
     selection: Selection = Selection.ANY
 
 
@@ -188,7 +189,7 @@ def pack(entries: Entries) -> bytes:
             ports=list(service.ports),
             check=str(service.check),
             selection=service.selection,
-            granted=list(service.granted),
+            since=service.since,
         )
         for (key, (admin, version)), service in entries.items()
     ]
@@ -215,5 +216,5 @@ def _service_of(entry: _Entry) -> ServiceAddress:
         ports=tuple(entry.ports),
         check=parse_check(entry.check),
         selection=entry.selection,
-        granted=tuple(map(NodeKey, entry.granted)),
+        since=entry.since,
     )

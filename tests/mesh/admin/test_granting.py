@@ -123,7 +123,7 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     context, renewing = started()
     context.directory.update(members)
     renewing.update(members, 0.0)
-    renewing.offer(member, as_exit)
+    renewing.offer(renewing.sign_offer(member, as_exit, is_required=True))
     first_body = offered(renewing, 0.0)
     assert first_body
 
@@ -136,7 +136,7 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     assert renewing.newest_grant(member) == as_exit
     # The peer may have taken the first certificate already. So it needs the second one, although that only restores its
     # first rights.
-    renewing.offer(member, first)
+    renewing.offer(renewing.sign_offer(member, first, is_required=True))
     newer = offered(renewing, 3.0)
     assert newer
     assert offered(renewing, 1000.0) == newer

@@ -1,4 +1,4 @@
-"""An admin defines service addresses: their addresses, the providers' permissions, and what is refused."""
+"""An admin defines service addresses: their addresses, their providers, and what is refused."""
 
 from __future__ import annotations
 
@@ -10,8 +10,6 @@ import pytest
 
 from actors.mesh.admin import ipv4_setting, service_definitions
 from actors.mesh.admin.service_signing import ServiceSigner
-from actors.mesh.changes import Change
-from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import LAST_MAPPED_OCTET, Share, allocate_mapped_subnets
@@ -20,6 +18,8 @@ from smeg.util.replacing import replace
 from tests.mesh.admins_world import MESH, AdminsWorld, Member
 from tests.mesh.worlds import refusal
 
+UNCHECKED = ["53/udp"]
+"""Ports without a health check, so that a provider offers the address at once."""
 LAN = IPv4Network("192.168.1.0/24")
 SITE_AT_191 = next(
     site
@@ -45,9 +45,13 @@ def remove(admin: Member, name: str):
     return result
 
 
-def permitted(viewer: Member, host: Member) -> set[str]:
-    prefixes = facts(viewer).members[host.key].certified.grant.prefixes
-    return {str(unmapped(prefix)).removesuffix("/32") for prefix in prefixes}
+def offering(viewer: Member) -> dict[str, set[str]]:
+    """By site, the members whose offers count."""
+    found: dict[str, set[str]] = {}
+    for node, shares in facts(viewer).shares.items():
+        for share in shares:
+            found.setdefault(share.site, set()).add(facts(viewer).members[node].record.name)
+    return found
 
 
 def notes(host: Member, code: str) -> list[str]:
@@ -131,61 +135,40 @@ def test_the_network_cannot_change_under_a_service(world: AdminsWorld) -> None:
     assert admin.do("set-ipv4", range=str(facts(admin).network))["changed"]
 
 
-def test_a_grant_ends_with_the_service_unless_the_member_had_it_for_another_reason() -> None:
-    world = AdminsWorld(2, hosts=4, admins=1)
-    admin, first, second, third = world.hosts
-    admin.do("grant", node=first.name, prefixes=["192.168.1.0/24"])
-    address = serve(admin, "wiki", first.name)["address"]
-    assert permitted(third, first) == {"192.168.1.0/24", address}
-
-    admin.do("grant", node=second.name, prefixes=[f"{address}/32"])
-    assert serve(admin, "wiki", second.name, third.name, replace=True)["address"] == address
-    assert [permitted(admin, each) for each in (first, second, third)] == [{"192.168.1.0/24"}, {address}, {address}]
-
-    serve(admin, "wiki", first.name, second.name, third.name, ports=["53/udp"], replace=True)
-    assert permitted(admin, first) == {"192.168.1.0/24", address}
-    admin.do("grant", node=first.name, prefixes=["10.0.0.0/8"])
-    remove(admin, "wiki")
-    assert "10.0.0.0/8" in permitted(admin, first)
-    assert [permitted(first, each) for each in (second, third)] == [{address}, set()]
-
-
-def test_an_ordinary_record_replaces_a_service_and_its_grants() -> None:
+def test_an_ordinary_record_replaces_a_service() -> None:
     world = AdminsWorld(3, hosts=2, admins=1)
     admin, provider = world.hosts
-    serve(admin, "wiki", provider.name)
+    serve(admin, "wiki", provider.name, ports=UNCHECKED)
+    assert offering(admin) == {"wiki": {provider.name}}
     admin.do("add-name", name="wiki", target=provider.name, replace=True)
     world.run(3.0)
-    assert (facts(provider).settings.service_addresses, permitted(admin, provider)) == ({}, set())
+    assert (facts(provider).settings.service_addresses, offering(admin)) == ({}, {})
 
 
-def test_a_service_lapses_with_its_record_and_the_next_change_revokes_its_grants(monkeypatch) -> None:
+def test_a_service_lapses_with_its_record(monkeypatch) -> None:
     world = AdminsWorld(4, hosts=2, admins=1)
     admin, provider = world.hosts
-    address = serve(admin, "wiki", provider.name)["address"]
-    with monkeypatch.context() as unaware_admin:
-        unaware_admin.setattr(ServiceSigner, "drop_ended", lambda *_: Change())
-        remove(admin, "wiki")
-    assert (facts(provider).settings.service_addresses, permitted(admin, provider)) == ({}, {address})
-    assert remove(admin, "wiki")["changed"]
-    assert permitted(admin, provider) == set()
+    serve(admin, "wiki", provider.name, ports=UNCHECKED)
+    monkeypatch.setattr(ServiceSigner, "drop_ended", lambda *_: ())
+    remove(admin, "wiki")
+    assert (facts(provider).settings.service_addresses, offering(admin)) == ({}, {})
     assert not remove(admin, "wiki")["changed"]
 
 
-def test_an_offline_provider_gets_its_grant_from_a_restarted_admin_and_an_evicted_one_blocks_nothing() -> None:
+def test_an_offline_provider_serves_when_it_is_back_and_an_evicted_one_blocks_nothing() -> None:
     world = AdminsWorld(5, hosts=3, admins=1)
     admin, late, evicted = world.hosts
     late.kill()
-    address = serve(admin, "wiki", late.name, evicted.name)["address"]
+    serve(admin, "wiki", late.name, evicted.name, ports=UNCHECKED)
     admin.restart()
     late.start()
     admin.do("evict", node=evicted.name)
     world.run(15.0)
-    assert permitted(admin, late) == {address}
+    assert offering(admin) == {"wiki": {late.name}}
     request = {"name": "wiki", "providers": [evicted.name], "ports": ["80"], "replace": True}
     assert "evicted" in refusal(admin, "add-service-address", **request).message
     remove(admin, "wiki")
-    assert permitted(admin, late) == set()
+    assert offering(admin) == {}
 
 
 def test_services_whose_names_have_the_same_hash_get_different_addresses() -> None:
@@ -199,21 +182,18 @@ def test_services_whose_names_have_the_same_hash_get_different_addresses() -> No
 
 
 @pytest.mark.slow
-def test_of_two_concurrent_definitions_one_wins_and_repeating_it_settles_the_grants() -> None:
+def test_of_two_concurrent_definitions_one_wins_and_repeating_it_settles_the_conflict() -> None:
     world = AdminsWorld(7, hosts=4)
     away, home, first, second = world.hosts
     world.cut_off(away, first)
     serve(away, "wiki", first.name)
-    address = serve(home, "wiki", second.name)["address"]
+    serve(home, "wiki", second.name)
     world.heal()
     assert {facts(each).settings.service_addresses["wiki"].providers for each in world.hosts} == {(second.key,)}
     assert "changed wiki concurrently" in away.told("notes")["names-conflict"]
 
     assert serve(away, "wiki", second.name)["changed"]
-    assert [permitted(home, each) for each in (first, second)] == [set(), {address}]
     assert "names-conflict" not in away.told("notes")
-    remove(home, "wiki")
-    assert permitted(away, second) == set()
 
 
 def test_services_avoid_the_sites_and_the_mapped_subnets_in_use() -> None:
@@ -250,10 +230,10 @@ def test_a_service_is_moved_into_the_network_that_an_unaware_admin_has_chosen(mo
     assert "outside the mesh's network" in notes(admin, "service-address-conflict")[0]
     address = serve(admin, "wiki", provider.name, replace=True)["address"]
     assert address.startswith("172.20.191.")
-    assert (permitted(admin, provider), notes(admin, "service-address-conflict")) == ({address}, [])
+    assert notes(admin, "service-address-conflict") == []
 
 
-def test_a_provider_keeps_its_grant_with_a_new_key_and_its_expiry_with_the_grant() -> None:
+def test_a_provider_keeps_serving_with_a_new_key_until_its_access_ends() -> None:
     world = AdminsWorld(11, hosts=2, admins=1)
     admin, provider = world.hosts
     admin.do("grant", node=provider.name, lasts=60)
@@ -273,47 +253,25 @@ def test_a_provider_keeps_its_grant_with_a_new_key_and_its_expiry_with_the_grant
     assert "has ended" in refusal(admin, "add-service-address", **request).message
 
 
-def test_an_admin_restored_from_an_older_backup_revokes_the_grants_that_it_made_since() -> None:
-    world = AdminsWorld(12, hosts=3, admins=1)
-    admin, first, second = world.hosts
-    address = serve(admin, "wiki", first.name)["address"]
-    backup = admin.disk.copy()
-    serve(admin, "wiki", first.name, second.name, replace=True)
-    admin.kill()
-    admin.disk = backup
-    for stored in backup.load().meshes:
-        backup.save_mesh(replace(stored, restored=admin.runtime.wall(), stale=True))
-    admin.start()
-    world.run(30.0)
-    assert serve(admin, "wiki", first.name, replace=True)["address"] == address
-    assert [permitted(admin, each) for each in (first, second)] == [{address}, set()]
-
-
-@pytest.mark.slow
-def test_a_grant_that_a_concurrent_certificate_has_displaced_is_reported_and_granted_again() -> None:
-    world = AdminsWorld(13, hosts=3)
-    away, home, provider = world.hosts
-    world.cut_off(away)
-    lost = serve(away, "wiki", provider.name, ports=["53/udp"])["address"]
-    kept = serve(home, "shop", provider.name, ports=["53/udp"])["address"]
-    world.heal()
-    assert "its certificate does not allow the address" in notes(home, "no-provider")[0]
-    assert serve(home, "wiki", provider.name, ports=["53/udp"])["changed"]
-    assert (permitted(away, provider), notes(home, "no-provider")) == ({lost, kept}, [])
-
-
-@pytest.mark.slow
-def test_of_two_services_that_admins_have_given_one_address_one_can_be_moved(monkeypatch) -> None:
+@pytest.mark.parametrize(("earlier", "later"), [("wiki", "shop"), ("shop", "wiki")])
+def test_of_two_services_with_one_address_the_later_fails_until_it_is_added_again(earlier, later, monkeypatch) -> None:
     monkeypatch.setattr(service_definitions, "blake2b", lambda *_, **__: blake2b(digest_size=4))
     world = AdminsWorld(14, hosts=2)
     away, home = world.hosts
     world.cut_off(away)
-    address = serve(away, "wiki", away.name)["address"]
-    assert serve(home, "shop", home.name)["address"] == address
+    address = serve(home, earlier, home.name, ports=UNCHECKED)["address"]
+    assert serve(away, later, away.name, ports=UNCHECKED)["address"] == address
     world.heal()
+    assert serve(home, earlier, home.name, ports=["54/udp"], replace=True)["address"] == address
+
+    assert offering(home) == offering(away) == {earlier: {home.name}}
+    assert facts(away).sites.address_of(SubnetHost(later, IPv4Address(address))) is None
+    assert "an earlier service has the same address" in notes(away, "no-provider")[0]
     (note,) = notes(home, "service-address-conflict")
-    assert note.endswith("of the service wiki in demo is also that of shop")
-    assert serve(home, "wiki", away.name, replace=True)["address"] != address
+    assert note.endswith(f"of the service {later} in demo is also that of {earlier}")
+
+    assert serve(home, later, away.name, ports=UNCHECKED, replace=True)["address"] != address
+    assert offering(home) == {earlier: {home.name}, later: {away.name}}
     assert notes(home, "service-address-conflict") == []
 
 

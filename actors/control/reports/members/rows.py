@@ -148,7 +148,7 @@ def member_rows(
             "admitted_by": view.node_reference(certified.countersigner) if certified.countersigner else None,
             "expires": certified.expires,
             "ends": member.restriction.ends,
-            "rights": grant_as_json(certified.grant),
+            "rights": grant_as_json(facts.service_permissions.without_copies(certified.grant)),
             **_traffic_fields(view.peer_stats.get(certified.wireguard)),
             **paths.fields(key),
             **_advertisement_fields(view, key, view.subnets_of(key)),

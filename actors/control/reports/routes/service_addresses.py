@@ -16,7 +16,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.addressing import ipv4
 from smeg.model.host_setup.kernel_routing import Address
-from smeg.model.provider_states import NO_GRANT, NO_REPORT, ProviderState, provider_states
+from smeg.model.provider_states import NO_REPORT, ProviderState, provider_states
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.routes import NO_PROVIDER, PROVIDER_UNAVAILABLE, SERVICE_ADDRESS_CONFLICT
@@ -35,6 +35,11 @@ class ServiceReport(Struct, frozen=True):
     @property
     def title(self) -> str:
         return f"the service {self.service.name} in {self.view.name}"
+
+    @property
+    def has_address(self) -> bool:
+        """False if an earlier service has the same."""
+        return self.view.facts.service_permissions.holders[self.service.network].name == self.service.name
 
     @property
     def healthy(self) -> list[NodeKey]:
@@ -105,7 +110,8 @@ def service_reports(views: Iterable[MeshView], own: NodeKey) -> Iterator[Service
 
 
 def service_at(views: Iterable[MeshView], own: NodeKey, address: Address) -> ServiceReport | None:
-    return next((each for each in service_reports(views, own) if each.service.address == address), None)
+    holders = (each for each in service_reports(views, own) if each.has_address)
+    return next((each for each in holders if each.service.address == address), None)
 
 
 def service_notes(views: Iterable[MeshView], own: NodeKey) -> list[Problem]:
@@ -135,9 +141,8 @@ def _address_conflicts(report: ServiceReport) -> list[Problem]:
     causes = []
     if service.address not in facts.network:
         causes.append(f"is outside the mesh's network {facts.network}")
-    for other in facts.settings.service_addresses.values():
-        if other.address == service.address and other.name < service.name:
-            causes.append(f"is also that of {other.name}")
+    if not report.has_address:
+        causes.append(f"is also that of {facts.service_permissions.holders[service.network].name}")
     found = [SERVICE_ADDRESS_CONFLICT.problem(f"{subject} {cause}", name=service.name) for cause in causes]
 
     for node, shares in facts.shares.items():
@@ -153,9 +158,7 @@ def _address_conflicts(report: ServiceReport) -> list[Problem]:
 
 def _unavailable_note(report: ServiceReport, provider: ProviderState) -> Problem:
     name = report.view.display_name(provider.node)
-    if provider.reason == NO_GRANT:
-        remedy = "no_grant"
-    elif provider.state == "failing":
+    if provider.state == "failing":
         remedy = DEFAULT_REMEDY
     else:
         remedy = provider.state.replace("-", "_")  # The other hints are named after the states.

@@ -16,6 +16,7 @@ from actors.control.reports.shared.mesh_view import MeshView
 from smeg.commands.shares import MeshOfShare, ShareList, ShareRow, WithheldShare
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
+from smeg.errors import LocalError
 from smeg.model.addressing import ipv4
 from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.membership.member_versions import require_upgraded
@@ -24,7 +25,7 @@ from smeg.model.routes.advertisement_labels import originated_networks
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import read_network
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.model.routes.shares import Share, may_ask_for_ipv4
+from smeg.model.routes.shares import MAX_SHARES, Share, may_ask_for_ipv4
 from smeg.model.routes.site_order import would_defy_name_order
 
 
@@ -56,6 +57,20 @@ def require_agreement_on_first_site(view: MeshView, own: NodeKey, policy: RouteP
     if would_defy_name_order(own, (site, network), view.facts.router_ranks):
         feature = f"a later site for {network} whose name sorts before that of the first site"
         require_upgraded(view.table.values(), lambda key: key not in view.pruned, view.name, feature)
+
+
+def require_room_for_share(view: MeshView, own: NodeKey, policy: RoutePolicy, text: str) -> None:
+    """IPv4 subnets and services have one limit, beyond which a subnet would end a service. Raises `LocalError`."""
+    network = read_network(text)
+    exports = policy.of(view.id, view.name).exports
+    shared = {share.network for share in policy.shares if exports.permits(share.network)}
+    if not isinstance(network, IPv4Network) or network in shared or not exports.permits(network):
+        return
+    services = [each for each in view.facts.service_permissions.provided_by(own) if exports.permits(each.network)]
+    if services and len(shared) + len(services) >= MAX_SHARES:
+        message = f"this node already has {MAX_SHARES} shared subnets and services in {view.name}, which is the limit"
+        hint = "end a subnet with `smeg-cli unshare`, or give a service another provider"
+        raise LocalError("too-many-shares", message, hint)
 
 
 def _mesh_row(view: MeshView, own: NodeKey, policy: RoutePolicy, wanted: list[Network]) -> MeshOfShare:
