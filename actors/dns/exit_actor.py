@@ -37,6 +37,7 @@ from actors.dns.forwarding import (
 )
 from actors.dns.query_routing import Device, DisabledDevice, ExitUser, FromZone, Reply, route_query
 from actors.dns.upstream_health import UpstreamHealth
+from actors.dns.upstream_members import member_at, upstream_members
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
@@ -47,8 +48,8 @@ from smeg.dns.exit_queries import HiddenMeshes, all_meshes_hidden, hidden_meshes
 from smeg.dns.zone import Zone
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import node_key
-from smeg.edges.dns.nameservers import PORT, Server, libc_servers
+from smeg.documents.keys import NodeKey, node_key
+from smeg.edges.dns.nameservers import PORT, Server, libc_servers, servers_in_all_files
 from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.system.tcp_server import Address
 from smeg.errors import LocalError, Problem
@@ -114,13 +115,14 @@ class ExitDnsActor(Actor):
         self._device_names = NamesForDevices(self._zone.apex)
         self._devices: dict[str, dict[Address, device_list.Device]] = {}
         self._disabled_devices: dict[str, set[Address]] = {}
-        self._members: dict[str, Members] = {}
+        self._facts: dict[str, MeshFacts] = {}
         self._trusts_other_peers = trusts_other_peers
         self._device_services: dict[str, m.DeviceServices] = {}  # What this host offers devices: DNS, internet.
 
         # The servers that queries are forwarded to.
         self._resolvers = resolvers
         self._forwarder = DnsForwarder(resolvers)
+        self._upstream_members: set[NodeKey] | None = None  # None if they have to be found again.
         self._denied_networks: tuple[Network, ...] | None = None  # Until these are known, all networks are denied.
         self._logged_errors: set[int | None] = set()
         self._resolver_health = UpstreamHealth()
@@ -149,7 +151,7 @@ class ExitDnsActor(Actor):
                 self._ready_interfaces[mesh] = message
                 self._check_at = now
             case m.MeshStopped(mesh):
-                for by_mesh in (self._ready_interfaces, self._devices, self._members, self._device_services):
+                for by_mesh in (self._ready_interfaces, self._devices, self._facts, self._device_services):
                     by_mesh.pop(mesh, None)
                 self._disabled_devices.pop(mesh, None)
                 self._check_at = now
@@ -157,7 +159,8 @@ class ExitDnsActor(Actor):
                 self._devices[mesh] = {overlay_address(mesh, each.wireguard): each for each in devices if each.details}
                 self._disabled_devices[mesh] = {overlay_address(mesh, each.wireguard) for each in message.disabled}
             case m.FactsChanged(mesh, facts):
-                self._members[mesh] = facts.members
+                self._facts[mesh] = facts
+                self._upstream_members = None
             case m.SleptOrMoved():
                 self._resolver_health.reset()
                 for upstream in self._upstreams:
@@ -190,6 +193,7 @@ class ExitDnsActor(Actor):
         out: list[Message] = [m.ExitDegraded(self.kind.value, reason)]
         if schedule.is_due(self._check_at):
             self._check_at = schedule.now + LISTENER_CHECK_SECONDS
+            self._upstream_members = None  # resolv.conf may have changed.
             out.append(self._listen())
         return out
 
@@ -217,7 +221,7 @@ class ExitDnsActor(Actor):
             yield PUBLIC_DNS_UNUSABLE.problem(f"the DNS server {server} does not resolve the queries of remote devices")
         elif self._internet_dns.health.is_down:
             message = f"the DNS server {Endpoint(*self._internet_dns.server)} does not resolve the queries of"
-            yield PUBLIC_DNS_UNUSABLE.problem(f"{message} disabled devices")
+            yield PUBLIC_DNS_UNUSABLE.problem(f"{message} disabled devices, or of this host's own DNS servers")
 
     def close(self) -> None:
         self._forwarder.close()
@@ -281,10 +285,11 @@ class ExitDnsActor(Actor):
         if not may_ask or not self._rate_limit.take(received.client.packed, now):
             return None
         if is_disabled:
-            knows_names = mesh in self._zone.started and mesh in self._members  # Or else they would be forwarded.
+            knows_names = mesh in self._zone.started and mesh in self._facts  # Or else they would be forwarded.
             return DisabledDevice(self._hidden_meshes()) if knows_names else None
         if device is None or device.details is None:
-            return ExitUser(self._hidden_meshes(mesh), self._node, partial(self._public_server, received))
+            is_upstream = self._is_upstream(mesh, received.client)
+            return ExitUser(self._hidden_meshes(mesh), self._node, partial(self._public_server, received), is_upstream)
 
         names = self._device_names.refresh_names(mesh)
         if names is None:
@@ -303,11 +308,18 @@ class ExitDnsActor(Actor):
             is_mesh_only=is_remote and not offers_exit,
         )
 
+    def _is_upstream(self, mesh: str, client: Address) -> bool:
+        """Whether this host's own queries may go to this client, also by way of a local cache."""
+        if self._upstream_members is None:
+            hosts = (host for host, _ in (*self._resolvers(), *servers_in_all_files()))
+            self._upstream_members = upstream_members(hosts, self._facts.values())
+        return mesh in self._facts and member_at(self._facts[mesh], client) in self._upstream_members
+
     def _has_untrusted_peer(self, mesh: str, device: device_list.Device) -> bool:
         """Any peer can name this node as the spare of its devices. This node's own devices have no `primary_peer`."""
         if device.primary_peer is None:
             return False
-        peer = self._members[mesh].get(device.primary_peer) if mesh in self._members else None
+        peer = self._facts[mesh].members.get(device.primary_peer) if mesh in self._facts else None
         return peer is None or peer.is_temporary or not self._trusts_other_peers
 
     def _forward(self, to: ForwardedQuery, received: RedirectedQuery, now: float) -> None:

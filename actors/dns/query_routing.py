@@ -7,6 +7,8 @@ of this host that the requester must not see. The first matching row applies:
 |---|---|---|
 | an exit node's user | an update, signed or non-recursive, and was sent to a public server | `ToOriginalServer` |
 | an exit node's user, a container, a device | malformed, for `localhost`, or for a hidden mesh | `Reply` |
+| an exit node's user that is its DNS server | any other that was sent to a public server | `ToOriginalServer` |
+| an exit node's user that is its DNS server | any other | `ToInternetDns` |
 | an exit node's user | any other | `ToResolvers` |
 | a disabled device | for any mesh, its DNS records or split DNS domains, or below `.local` | `Reply`: NXDOMAIN |
 | a disabled device | any other | `ToInternetDns` |
@@ -101,6 +103,8 @@ class ExitUser(Struct, frozen=True):
     exit_id: str  # The id of this node.
     original_server: Callable[[], tuple[str, int] | None]
     """Returns the original destination of the query, if the user may reach that server through this exit node."""
+    is_upstream: bool = False
+    """Whether the user is a DNS server of this host, which would get its own queries back."""
 
 
 class Reply(Struct, frozen=True):
@@ -150,9 +154,12 @@ def _for_exit_user(raw: bytes, user: ExitUser) -> Choice:
         server = user.original_server()
         if server is not None:
             return ToOriginalServer(direct_query, server=server)
-    if isinstance(query, dns.message.Message):
+    if not isinstance(query, dns.message.Message):
+        return Reply(query)
+    if not user.is_upstream:
         return ToResolvers(query, user.hidden)
-    return Reply(query)
+    server = user.original_server()
+    return ToInternetDns(query, user.hidden) if server is None else ToOriginalServer(query, user.hidden, server=server)
 
 
 def _for_container(raw: bytes, container: Container) -> Choice:

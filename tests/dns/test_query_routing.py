@@ -134,6 +134,13 @@ def test_only_a_query_without_recursion_goes_to_the_server_that_an_exits_user_ha
     assert answerer(ExitUser(HiddenMeshes(), "exit", lambda: named), "example.com", flags=flags) == expected
 
 
+@pytest.mark.parametrize(("named", "expected"), [(SERVER, "ToOriginalServer"), (None, "ToInternetDns")])
+def test_the_dns_server_of_an_exit_node_never_gets_its_own_query_back(named, expected) -> None:
+    user = ExitUser(all_meshes_hidden(zone_with()), "exit", lambda: named, is_upstream=True)
+    assert answerer(user, "example.com") == expected
+    assert answerer(user, "web.home.smeg") == "NXDOMAIN"
+
+
 def test_a_disabled_device_is_denied_all_that_belongs_to_a_mesh() -> None:
     zone = zone_with(*GIVEN, accepted=ACCEPTED)
     device = DisabledDevice(all_meshes_hidden(zone))
