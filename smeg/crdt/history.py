@@ -30,6 +30,8 @@ from smeg.documents.signed_settings import complete_versions
 from smeg.documents.signing import document_hash
 from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.devices.device_log import DeviceChange
+from smeg.model.settings import name_merging
+from smeg.model.settings.setting_history import dated_by_records, times_of_writes
 from smeg.model.settings.setting_kinds import kind_of_setting
 
 
@@ -120,11 +122,13 @@ def _setting_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
         record = store.replica.records.get(node)
         return record.name if record is not None else node_id(node)[:SHORT_ID_LENGTH]
 
-    for name, settings in complete_versions(store.replica.admin_documents.values()).items():
+    versions = complete_versions(store.replica.admin_documents.values())
+    record_times = times_of_writes(versions.get(name_merging.SETTING, ()))
+    for name, settings in versions.items():
         kind = kind_of_setting(name)
         if kind is None:
             continue
-        for line in kind.history(settings, member_name):
+        for line in dated_by_records(kind.history(settings, member_name), record_times):
             signed = line.signed_version
             signer = store.chain.issuer(signed.by)
             if signer is None:

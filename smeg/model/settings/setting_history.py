@@ -8,7 +8,7 @@ again under a higher number. All functions share one signature, so some do not u
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -17,6 +17,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.restrictions import Restriction, read_restriction
 from smeg.documents.signed_settings import Setting
+from smeg.documents.version_vectors import ChangeId
 from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import key_in_setting_name, name_and_reason
 from smeg.model.settings import reaches, restrictions, service_addresses, split_dns_options, tags
@@ -24,9 +25,12 @@ from smeg.model.settings.dns_records import DNS_PORT, SplitDnsOptions, SubnetHos
 from smeg.model.settings.name_merging import RecordWrite, unpack
 from smeg.model.settings.tag_merging import signed_tags
 from smeg.problems.clock_check import utc_text
+from smeg.util.replacing import replace
 
 MemberName = Callable[[NodeKey], str]
 """Returns the name of a node, or its id if the name is not known."""
+_WriteId = tuple[str, ChangeId]
+"""The key of a DNS record, and the change that wrote it."""
 
 
 class HistoryLine(Struct, frozen=True):
@@ -48,6 +52,8 @@ class HistoryLine(Struct, frozen=True):
     """The subject's tags after this change."""
     summary: str | None = None
     """The text for people, if it differs from `detail`."""
+    record_write: _WriteId | None = None
+    """The write of the DNS record whose options the line has. `dated_by_records` takes the time from that."""
 
 
 def generic_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
@@ -109,11 +115,28 @@ def dns_record_lines(versions: Sequence[Setting], member_name: MemberName) -> It
     for write, carriers in containing.items():
         admin, number = write.change
         detail = _describe(write, member_name)
+        summary = detail.removesuffix(f" at {write.key}")  # A service is its own site.
         original = next((each for each in carriers if each.by == admin), None)
         if original:
-            yield HistoryLine(original, detail, time_and_number=(write.at, number))
+            yield HistoryLine(original, detail, time_and_number=(write.at, number), summary=summary)
         else:
-            yield HistoryLine(carriers[0], f"{detail}, signed again")
+            yield HistoryLine(carriers[0], f"{detail}, signed again", summary=f"{summary}, signed again")
+
+
+def times_of_writes(record_versions: Iterable[Setting]) -> dict[_WriteId, int]:
+    writes = (write for version in record_versions for write in (unpack(version.value) or {}).values())
+    return {(write.key, write.change): write.at for write in writes}
+
+
+def dated_by_records(lines: Iterable[HistoryLine], times: Mapping[_WriteId, int]) -> Iterator[HistoryLine]:
+    """Date each line that has a `record_write`, and drop it if no stored version has that write. The time of its own
+    version would be wrong, because each version repeats all entries, and the oldest ones are not kept."""
+    for line in lines:
+        if line.record_write is None:
+            yield line
+        elif line.record_write in times:
+            _, (_, number) = line.record_write
+            yield replace(line, time_and_number=(times[line.record_write], number))
 
 
 def _describe(write: RecordWrite, member_name: MemberName) -> str:
@@ -131,10 +154,10 @@ def split_dns_lines(versions: Sequence[Setting], member_name: MemberName) -> Ite
     lines = {}
     for version in versions:  # Older versions come later, and overwrite the lines of newer ones.
         for (key, change_id), options in (split_dns_options.unpack(version.value) or {}).items():
-            admin, number = change_id
+            admin, _ = change_id
             if admin == version.by:
                 detail = f"{key.removesuffix('.')} is forwarded with {_describe_options(options, member_name)}"
-                lines[key, change_id] = HistoryLine(version, detail, time_and_number=(version.at, number))
+                lines[key, change_id] = HistoryLine(version, detail, record_write=(key, change_id))
     return iter(lines.values())
 
 
@@ -151,7 +174,7 @@ def service_address_lines(versions: Sequence[Setting], member_name: MemberName) 
     lines = {}
     for version in versions:  # Older versions come later, and overwrite the lines of newer ones.
         for (key, change_id), service in (service_addresses.unpack(version.value) or {}).items():
-            admin, number = change_id
+            admin, _ = change_id
             if admin != version.by:
                 continue
             providers = ", ".join(map(member_name, service.providers))
@@ -160,7 +183,7 @@ def service_address_lines(versions: Sequence[Setting], member_name: MemberName) 
                 detail += f", with the check {check}"
             if service.selection in (service_addresses.Selection.FAILBACK, service_addresses.Selection.BALANCE):
                 detail += f", with --{service.selection}"
-            lines[key, change_id] = HistoryLine(version, detail, time_and_number=(version.at, number))
+            lines[key, change_id] = HistoryLine(version, detail, record_write=(key, change_id))
     return iter(lines.values())
 
 
