@@ -67,7 +67,7 @@ class Entity(Struct, frozen=True):
     mesh_networks: tuple[Network, ...] = ()
     """The networks of the mesh that contain a member's addresses."""
     is_service: bool = False
-    """Whether this subnet is a service address. Its `via` are the providers."""
+    """Whether this subnet is a service address. Its `name` and `site` are the service's, and `via` its providers."""
     is_announced_guest: bool = False
     """Whether this device was added as a guest, and its tags have not arrived."""
 
@@ -107,6 +107,10 @@ def host_name_resolver(entities: Iterable[Entity], absent: Iterable[str] = ()) -
             hosts.append(Candidate(entity, id_, (entity.name, entity.alias)))
     others = {each[:ID_LENGTH] for each in absent} - {host.id for host in hosts}
     return NameResolver((*hosts, *(Candidate(None, each, rank=1) for each in others)), MIN_ID_PREFIX)
+
+
+def service_names(entities: Iterable[Entity]) -> set[str]:
+    return {entity.site for entity in entities if entity.is_service}
 
 
 def known_entities(facts: MeshFacts) -> tuple[Entity, ...]:
@@ -234,7 +238,8 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
         if isinstance(prefix, IPv4Network):
             is_shadowed = first_site.get(prefix, site) != site
             entity = replace(entity, both_ways=(site, prefix) in both_ways, is_shadowed=is_shadowed)
-            entity = replace(entity, is_service=(site, prefix) in services)
+            if (site, prefix) in services:
+                entity = replace(entity, name=site, is_service=True)
         yield entity
 
 

@@ -1,4 +1,4 @@
-"""Finds the lines of access rules that spell a person's name, and says how to take it out without harm to others."""
+"""Finds where the text of access rules spells a name: to take a person out of them, or to sign a service's name."""
 
 from __future__ import annotations
 
@@ -36,6 +36,19 @@ def mentions(text: str, names: Collection[str]) -> list[Mention]:
             shown = " ".join(lines[index].split()).removeprefix("- ")
             found.setdefault(index, Mention(index + 1, shown, advice))
     return sorted(found.values())
+
+
+def as_sites(text: str, names: Collection[str]) -> str:
+    """The text with `site:` before each use of these names, except one that YAML escapes spell. Lines stay in place."""
+    offsets = set()  # An alias repeats the node of its anchor.
+    for values, _ in _name_lists(text):
+        for value in values:
+            if _name_in(value) in names:
+                # The node also spans its anchor and quotes.
+                offsets.add(text.rfind(value.value.strip(), value.start_mark.index, value.end_mark.index))
+    for offset in sorted(offsets - {-1}, reverse=True):
+        text = f"{text[:offset]}site:{text[offset:]}"
+    return text
 
 
 def _name_lists(text: str) -> Iterator[tuple[list[Node], str]]:

@@ -1,7 +1,7 @@
 """Resolves the names in new access rules to the ids of members, devices and meshes.
 
-No member can invalidate a rules file by the names that it takes: a group takes precedence over a member of the same
-name, and a name that has become ambiguous stays with the node for which the current rules were signed. So does
+No member can invalidate a rules file by the names that it takes: a group or a service takes precedence over a member of
+the same name, and a name that has become ambiguous stays with the node for which the current rules were signed. So does
 a name that nobody has any more, after that node was renamed.
 """
 
@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
 
 from smeg.acl.access import Names
-from smeg.acl.entities import ID_LENGTH, Entity, Kind, as_network, host_name_resolver
+from smeg.acl.entities import ID_LENGTH, Entity, Kind, as_network, host_name_resolver, service_names
 from smeg.acl.guests import NON_GUESTS
 from smeg.acl.parser import ALL, INTERNET, PREFIXES, Rules
 from smeg.documents.addresses import overlay_prefix
@@ -40,7 +40,10 @@ class NameLookup:
         self.warnings: Diagnostics = []
         self.rebound: list[str] = []
         """The names that now resolve to another node than in the current rules."""
+        self.services: set[str] = set()
+        """The names that mean services. They get no ids, because they are signed as `site:NAME`."""
         self._rules = rules
+        self._known_services = service_names(entities)
         self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.DEVICE)]
         self._sites = {entity.site for entity in entities}
 
@@ -62,6 +65,8 @@ class NameLookup:
                 self._warn_of_namesake(line)
             elif name.startswith("mesh:"):
                 self._look_up_mesh(name, line, meshes, current.get(name, ()))
+            elif name in self._known_services:
+                self._look_up_service(name, line, current.get(name, ()))
             elif not name.startswith(PREFIXES):
                 self._look_up_host(name, line, current.get(name, ()))
 
@@ -82,6 +87,20 @@ class NameLookup:
         if not self.ids[name]:
             message = f"{name}: this node is in no such mesh; expected one that `smeg-cli list-meshes` shows"
             self.mistakes.append((line, message))
+
+    def _look_up_service(self, name: str, line: int, current_ids: Sequence[str]) -> None:
+        """A new service does not take over the rules that were signed for a machine of the same name."""
+        if any(host.id in current_ids for host in self._hosts):
+            message = f"{name}: stays a machine, as in the current rules; the service is site:{name}"
+            self.warnings.append((line, message))
+            self._look_up_host(name, line, current_ids)
+            return
+
+        self.services.add(name)
+        if current_ids:
+            self.rebound.append(name)
+        if name in self._resolver.names():
+            self.warnings.append((line, f"{name}: is also the name of a machine; in these rules it means the service"))
 
     def _look_up_host(self, name: str, line: int, current_ids: Sequence[str]) -> None:
         found = [host for host in self._resolver.meanings(name) if host is not None]
@@ -114,7 +133,7 @@ class NameLookup:
                 close.append(f"site:{name}")
             if name in ("any", "everyone", "everybody"):
                 close.append(ALL)
-            close += get_close_matches(name, set(self._resolver.names()) - {name}, 1)
+            close += get_close_matches(name, {*self._resolver.names(), *self._known_services} - {name}, 1)
             close += [f"the group {each}" for each in get_close_matches(name, self._rules.groups, 1)]
             close += get_close_matches(name, [INTERNET, NON_GUESTS], 1, cutoff=0.9)
         hint = f"did you mean {close[0]}?" if close else "expected a member that has joined, or a tag for later ones"

@@ -8,7 +8,7 @@ from typing import NamedTuple
 import orjson
 
 from smeg.acl.absent_hosts import with_absent_hosts
-from smeg.acl.entities import Entity, as_network, host_name_resolver, known_entities
+from smeg.acl.entities import Entity, as_network, host_name_resolver, known_entities, service_names
 from smeg.acl.reach import Reach, services_of
 from smeg.acl.services import format_services, intersection, read_service, without
 from smeg.acl.signed_rules import NO_RULES, CheckedRules, SignedRules, check, rules_of
@@ -64,7 +64,10 @@ def without_items(items: frozenset[ReachItem], unwanted: Mapping[str, Reach], ho
     warnings = []
     for text, reach in unwanted.items():
         ids = {host.id for host in resolver.meanings(reach.destination) if host is not None}
-        same = [each for each in items if reach.destination in (each.destination, each.name) or ids & set(each.ids)]
+        names = {reach.destination}
+        if reach.destination in service_names(hosts):
+            names.add(f"site:{reach.destination}")
+        same = [each for each in items if names & {each.destination, each.name} or ids & set(each.ids)]
         covered = {each for each in same if not without(services_of(each), reach.services)}
         split |= {each: text for each in same if intersection(services_of(each), reach.services)}
         removed |= covered
@@ -101,6 +104,8 @@ def _record_hints(inventory: Inventory, names: Collection[str]) -> Iterator[str]
     records = inventory.facts.settings.dns_records.labels
     members = inventory.members.members
     for name in names:
+        if name in inventory.facts.settings.service_addresses:
+            continue
         target = records[name].target if name in records and records[name].is_exact else None
         if isinstance(target, SubnetHost):
             yield f"{name} is a DNS record, so give its address {target.address}"
@@ -124,6 +129,8 @@ def _bound_like_rule(name: str, signed: SignedRules) -> ReachItem:
     ids = tuple(signed.names.get(name, ()))
     if name.startswith(USER):
         return ReachItem(f"tag:{ids[0]}")
+    if name not in signed.used_names:  # It is a service.
+        return ReachItem(f"site:{name}")
     return ReachItem(name, ids if as_network(name) is None else ())
 
 

@@ -21,8 +21,9 @@ import orjson
 from msgspec import Struct, field
 
 from smeg.acl.access import SAME_OWNER, Access, Names, indexes
-from smeg.acl.entities import Entity, Kind, Network, as_network
+from smeg.acl.entities import Entity, Kind, Network, as_network, service_names
 from smeg.acl.hints import misleading_characters
+from smeg.acl.mentions import as_sites
 from smeg.acl.name_lookup import MAX_GUESSES, Diagnostics, NameLookup
 from smeg.acl.network_index import NetworkIndex
 from smeg.acl.ownership import with_named_networks
@@ -210,8 +211,14 @@ def check(
         text = with_owner_tags(text, users.ids)
         parsed = read(text)
     lookup = NameLookup(parsed.rules, entities, meshes, current.names, former)
+    escaped: Diagnostics = []
+    if lookup.services and not parsed.mistakes:
+        text = as_sites(text, lookup.services)
+        parsed = read(text)
+        for name in lookup.services & parsed.rules.lines.keys():
+            escaped.append((parsed.rules.lines[name], f"{name}: has escapes; expected site:{name}"))
     signed = SignedRules(text, lookup.ids | users.ids)
-    mistakes = sorted({*parsed.mistakes, *parsed.signing_errors, *lookup.mistakes, *users.mistakes})
+    mistakes = sorted({*parsed.mistakes, *parsed.signing_errors, *lookup.mistakes, *users.mistakes, *escaped})
     if mistakes:
         return CheckedRules(signed, mistakes)
 
@@ -274,12 +281,15 @@ def _warnings(access: Access, rules: Rules) -> Diagnostics:
     known |= {f"site:{entity.site}" for entity in access.entities if entity.site}
     in_mesh = access.where(lambda entity: entity.kind is not Kind.OUTSIDE)
     in_allow_rules = set(access.leaves(name for rule in rules.allow for name in (*rule.sources, *rule.destinations)))
+    services = {f"site:{name}" for name in service_names(access.entities)}
 
     found: Diagnostics = []
     for rule in rules.allow:
         for name in rule.sources:
             sources = access.sources(name)
-            if sources and not sources & access.initiators:
+            if name in services:
+                found.append((rule.line, f"{name}: a service opens no connections; its providers do"))
+            elif sources and not sources & access.initiators:
                 message = f"{name}: machines there cannot open connections to members, unless it is shared --both-ways"
                 found.append((rule.line, message))
 

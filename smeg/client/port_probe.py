@@ -9,6 +9,8 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Literal, TypedDict
 
+from smeg.acl.entities import as_network
+from smeg.acl.parser import INTERNET
 from smeg.acl.services import read_service
 from smeg.client.network_namespace import shares_namespace_with_daemon
 from smeg.client.overlay import Overlay
@@ -117,7 +119,8 @@ def _try_connect(overlay: Overlay, address: str, port: int) -> ConnectAttempt:
 
 def _failure_hint(overlay: Overlay, verdict: Allowed, attempts: Sequence[ConnectAttempt], is_member: bool) -> str:
     """The possible causes of the failed attempts. May ping a member, to tell a filtered port from a dead host."""
-    target = verdict["to"] if is_member else attempts[0]["address"]
+    has_name = verdict["to"] != INTERNET and as_network(verdict["to"]) is None  # A member, a device or a service.
+    target = verdict["to"] if has_name else attempts[0]["address"]
     results = {each["result"] for each in attempts}
     if not verdict["allowed"]:
         return "an admin can allow the port with `smeg-cli rules edit`"

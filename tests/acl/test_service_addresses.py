@@ -1,21 +1,24 @@
 """The ACL tells a service address from its providers, even while none of them offers it."""
 
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
 import pytest
 
 from smeg.acl.entities import Entity, Kind, known_entities, member_entity
 from smeg.acl.services import Service
-from smeg.acl.signed_rules import check
+from smeg.acl.signed_rules import SignedRules, check
 from smeg.acl.targets import targets
 from smeg.documents.addresses import overlay_prefix
 from smeg.model.settings.service_addresses import PortRange, ServiceAddress
+from smeg.util.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeStore
 from tests.helpers.mesh_facts import facts_of
 
 MESH = MadeMesh("services")
 NODES = {name: MESH.founder(name) for name in ("web1", "web2", "laptop")}
 HTTP = Service("tcp", 80, 80)
+WIKI = Entity(Kind.NETWORK, "10.9.191.9/32", "wiki", (IPv4Network("10.9.191.9/32"),), site="wiki", is_service=True)
+NAMESAKE = Entity(Kind.MEMBER, "a" * 13, "wiki", (IPv4Network("10.9.0.7/32"),))
 
 
 def allowed_at_web1(rule):
@@ -38,7 +41,7 @@ def allowed_at_web1(rule):
 
 @pytest.mark.parametrize(
     ("destination", "at_service", "at_web1"),
-    [("'site:wiki'", {"web1", "web2", "laptop"}, set()), ("web1", {"web1", "web2"}, {"laptop"})],
+    [("wiki", {"web1", "web2", "laptop"}, set()), ("web1", {"web1", "web2"}, {"laptop"})],
 )
 def test_a_rule_opens_either_the_service_or_its_provider_and_providers_need_none(destination, at_service, at_web1):
     assert allowed_at_web1(f"{{from: laptop, to: {destination}}}") == [at_service, at_web1]
@@ -47,7 +50,40 @@ def test_a_rule_opens_either_the_service_or_its_provider_and_providers_need_none
 @pytest.mark.parametrize("has_service", [True, False])
 def test_a_subnet_whose_site_has_the_name_of_a_service_gets_none_of_its_rules(has_service):
     lan = Entity(Kind.NETWORK, "192.168.7.0/24", "lan", (IPv4Network("192.168.7.0/24"),), site="wiki")
-    wiki = Entity(Kind.NETWORK, "10.9.191.9/32", "wiki", (IPv4Network("10.9.191.9/32"),), site="wiki", is_service=True)
-    entities = (lan, wiki) if has_service else (lan,)
+    entities = (lan, WIKI) if has_service else (lan,)
     access = check("allow: [{from: all, to: 'site:wiki'}]", entities, {}).signed.access(entities)
-    assert access.bitmap("site:wiki") == 1 << access.entities.index(wiki if has_service else lan)
+    assert access.bitmap("site:wiki") == 1 << access.entities.index(WIKI if has_service else lan)
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        "allow: [{from: all, to: @wiki}]",
+        'allow: [{"to": ["@wiki", \'@Wiki\', site:wiki]}]',
+        "groups:\n  apps: [@wiki]  # wiki\nallow:\n- to: apps\ntests:\n- {from: all, to: @wiki, reach: yes}\n",
+        "allow:\n- {to: &wiki @wiki, ports: 80}\n- {to: *wiki, ports: 81}\n",
+        "allow:\r\n# é\r\n- to: >-\r\n    @wiki\r\n",
+        "groups: {wiki: [all]}\nallow: [{to: wiki}]",
+    ],
+)
+def test_the_name_of_a_service_is_signed_as_its_site_and_nothing_else_changes(template):
+    laptop = Entity(Kind.MEMBER, "b" * 13, "laptop", (IPv6Network("fd00::1/128"),))
+    checked = check(template.replace("@", ""), (WIKI, laptop), {})
+    assert checked.mistakes == []
+    assert checked.signed == SignedRules(template.replace("@", "site:"))
+
+
+def test_a_name_that_cannot_be_rewritten_is_not_signed():
+    assert check(r'allow: [{to: "w\x69ki"}]', (WIKI,), {}).mistakes == [(1, "wiki: has escapes; expected site:wiki")]
+
+
+def test_a_member_gains_nothing_by_taking_the_name_of_a_service():
+    checked = check("allow: [{to: wiki}]", (WIKI, NAMESAKE), {})
+    assert checked.signed == SignedRules("allow: [{to: site:wiki}]")
+    assert checked.warnings
+
+
+def test_a_new_service_takes_over_the_rules_of_a_machine_only_if_that_is_gone_and_then_not_silently():
+    current = check("allow: [{to: wiki}]", (NAMESAKE,), {}).signed
+    assert check(current.text, (WIKI, replace(NAMESAKE, name="web")), {}, current).signed == current
+    assert check(current.text, (WIKI,), {}, current).rebound == ("wiki",)

@@ -52,6 +52,15 @@ def test_a_device_is_drawn_beside_its_peer() -> None:
     assert "tablet<br/>(offline)" in to_mermaid(graph)
 
 
+def test_a_service_is_drawn_once_with_the_state_of_each_provider() -> None:
+    states = {"one": "healthy", "bridge": "healthy", "dead": "offline", "former": "removed"}
+    providers = [{"node": node, "state": state, "used": node == "one"} for node, state in states.items()]
+    graph = graph_of(MESHES[:1], MEMBERS, [], services=[{"name": "wiki", "mesh": "paris", "providers": providers}])
+    (wiki,) = (node for node in graph.nodes.values() if node.label == "wiki")
+    labels = {edge.start: edge.label for edge in graph.edges.values() if edge.end == wiki.key}
+    assert labels == {"node one": "in use", "node bridge": "healthy", "node dead": "offline"}
+
+
 def drawn(routes: list[dict[str, Any]]) -> Graph:
     return graph_of(MESHES, MEMBERS, routes)
 
@@ -143,6 +152,7 @@ def daemon(tmp_path: Path) -> Iterator[CannedDaemon]:
             "list-meshes": {"meshes": MESHES[:1]},
             "members": {"mesh": MESHES[0], "members": [member("one", name=EVIL)], "statics": []},
             "routes": {"routes": [way("::/0", ["paris"], ["the-bridge"])]},
+            "shares": {"service_addresses": []},
         }
         yield daemon
 

@@ -13,6 +13,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.routes import ROUTES
+from smeg.commands.shares import SHARES
 from smeg.edges.system.install_hints import install_hint
 from smeg.errors import LocalError
 
@@ -48,8 +49,9 @@ def fetch_graph(ask: Ask, meshes: Sequence[str]) -> Graph:
     members = {each["mesh"]["id"]: each["members"] for each in member_lists}
     devices = [device for each in member_lists for device in each["statics"]]
     names = {mesh["name"] for mesh in selected}
-    routes = ask(ROUTES({"mesh": None}))["routes"]
-    return graph_of(selected, members, [row for row in routes if row["mesh"] in names], devices)
+    routes = [row for row in ask(ROUTES({"mesh": None}))["routes"] if row["mesh"] in names]
+    services = [row for row in ask(SHARES({}))["service_addresses"] if row["mesh"] in names]
+    return graph_of(selected, members, routes, devices, services)
 
 
 def graph_fields(graph: Graph) -> GraphFields:

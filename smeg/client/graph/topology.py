@@ -1,4 +1,4 @@
-"""Builds the topology graph for `smeg-cli get-graph` from the responses to `list-meshes`, `members` and `routes`.
+"""Builds the topology graph for `smeg-cli get-graph` from the responses to `members`, `routes` and `shares`.
 
 Each mesh is a graph node too, because a full mesh of thousands of members would need millions of edges. A member of
 several meshes appears once, with an edge to each.
@@ -13,6 +13,7 @@ from msgspec import Struct, field
 
 from smeg.commands.members import DeviceRow, MemberRow
 from smeg.commands.routes import RouteRow
+from smeg.commands.shares import ServiceAddressRow
 from smeg.commands.values import MeshName
 from smeg.util.replacing import replace
 
@@ -29,6 +30,7 @@ class NodeKind(StrEnum):
     PREFIX = "behind"
     """A prefix that a member advertises, or the default route."""
     SERVICE = "service"
+    """A port that one member announces, or a service with failover."""
 
 
 class EdgeKind(StrEnum):
@@ -88,6 +90,7 @@ def graph_of(
     members: Mapping[str, Sequence[MemberRow]],
     routes: Iterable[RouteRow],
     devices: Iterable[DeviceRow] = (),
+    services: Iterable[ServiceAddressRow] = (),
 ) -> Graph:
     """`members` is by mesh id, and `routes` covers all meshes."""
     graph = Graph()
@@ -115,7 +118,18 @@ def graph_of(
     for route in routes:
         if route["state"] in ("chosen", "standby") and route["node"]:
             _add_route(graph, route, mesh_keys)
+    for service in services:
+        _add_service(graph, service)
     return graph
+
+
+def _add_service(graph: Graph, service: ServiceAddressRow) -> None:
+    """Add a service with failover, and an edge with the state of each provider that is a member."""
+    key = graph.add(Node(f"service {service['name']} in {service['mesh']}", NodeKind.SERVICE, service["name"]))
+    for provider in service["providers"]:
+        member = f"node {provider['node']}"
+        if member in graph.nodes:
+            graph.add_edge(member, key, EdgeKind.ADVERTISES, "in use" if provider["used"] else provider["state"])
 
 
 def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:

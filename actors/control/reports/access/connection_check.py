@@ -97,8 +97,8 @@ class ConnectionCheck:
         owner = owner_of(guest.tags)
         if owner is None:
             return f"{guest.name} has no owner, and so no reach; only a rule that names it can allow this"
-        if receiver.entity.kind is Kind.INTERNET:
-            destination = INTERNET
+        if receiver.entity.kind is Kind.INTERNET or receiver.entity.is_service:
+            destination = receiver.entity.name
         item = quote(str(ReachItem(destination, port=port)))
         return f"`smeg-cli grant --owner {owner.id.removeprefix(NAMED)} --reach {item}` on an admin would allow it"
 
@@ -241,7 +241,7 @@ class ConnectionCheck:
 
     def _display_name(self, side: Side) -> str:
         entity = side.entity
-        if entity.kind is Kind.NETWORK and side.address is not None:
+        if entity.kind is Kind.NETWORK and side.address is not None and not entity.is_service:
             return str(side.address)
         for mesh, name in self._other_meshes.items():
             if entity.kind is Kind.OUTSIDE and entity.networks == (overlay_prefix(mesh),):

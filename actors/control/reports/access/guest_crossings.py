@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from actors.control.reports.access.connection_check import find_hosts
 from actors.control.reports.shared.mesh_view import MeshView
@@ -81,10 +81,10 @@ def _bridged_subnet(views: Iterable[MeshView], destination: str) -> Network | No
     return network if network is not None and any(contains(prefix, network) for prefix in offered) else None
 
 
-def _prefix_of(name: str, entities: Iterable[Entity], mesh: str) -> Network:
+def _prefix_of(name: str, entities: Sequence[Entity], mesh: str) -> Network:
     """The address of a destination in a verdict. A machine that does not exist yet may get any in the mesh."""
-    hosts = find_hosts(entities, name)
-    return hosts[0].real_prefix if len(hosts) == 1 else as_network(name) or overlay_prefix(mesh)
+    found = [each for each in entities if each.is_service and each.name == name] or find_hosts(entities, name)
+    return found[0].real_prefix if len(found) == 1 else as_network(name) or overlay_prefix(mesh)
 
 
 def _limited(verdict: Allowed, guest: GuestSource, forwarded: Services, port: str) -> Allowed:
