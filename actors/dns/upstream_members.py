@@ -19,7 +19,7 @@ def upstream_members(hosts: Iterable[str], meshes: Collection[MeshFacts]) -> set
     found: set[NodeKey] = set()
     for facts in meshes:
         found.update(filter(None, (member_at(facts, address) for address in addresses)))
-        for service in facts.settings.service_addresses.values():
+        for service in facts.service_permissions.holders.values():
             if service.address in addresses:
                 found.update(service.providers)
     return found

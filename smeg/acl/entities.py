@@ -222,7 +222,7 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
             routers.setdefault((share.site, networks), set()).add(node)
 
     # The rules of a service address hold whether or not a provider offers it now.
-    services = {(each.name, each.network): each for each in facts.settings.service_addresses.values()}
+    services = {(each.name, each.network): each for each in facts.service_permissions.holders.values()}
     for service in services.values():
         providers = (key for key in service.providers if key in facts.members)
         routers.setdefault((service.name, (service.network, service.network)), set()).update(providers)
