@@ -313,7 +313,9 @@ class HostActor(Actor):
             yield from self._confinement.answers(self._outcome.layout.confined, is_held)
             yield self._outcome.denied_to_exit_users
             yield self._outcome.ipv4_routed
-            yield m.LansChecked(self._lans.own_addresses, self._lans.impairments())
+            yield m.LansChecked(
+                self._lans.own_addresses, {**self._lans.impairments(), **self._counters.services.impairments}
+            )
             yield m.ContainerBridges(self._outcome.layout.facts.container_bridges)
             if not self._outcome.applied.routing_problems:
                 meshes = (each for each in self._outcome.layout.meshes if self._meshes.has_inputs_for([each.interface]))

@@ -7,7 +7,7 @@ between the first two counters or between the last two, so packets that vanish t
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import product
 
 from msgspec import Struct
@@ -24,7 +24,7 @@ DROPPING_SECONDS = 4.0
 """The minimum time from the first drop to the last. A firewall that is being reloaded drops packets for a moment."""
 EXPIRY_SECONDS = 60.0
 """The problem clears this long after the last drop, even if no packet has passed."""
-_POINTS = {"entered": -9, "before_rules": 4, "after_rules": 11, "passed": 2**31 - 1}
+POINTS = {"entered": -9, "before_rules": 4, "after_rules": 11, "passed": 2**31 - 1}
 """The hook priority of each counter. The tables with the meshes' access rules filter at 5 and at 10."""
 _SKIP_OWN_PINGS = f"icmpv6 type {{ echo-request, echo-reply }} icmpv6 id {ECHO_ID} accept"
 _NOT_COUNTED = {
@@ -61,10 +61,10 @@ _FLOWS = (
 
 
 def counting_chains(hook: str) -> Chains:
-    """One chain for each of `_POINTS`. Every packet passes all four, so each rule accepts right after it has counted.
+    """One chain for each of `POINTS`. Every packet passes all four, so each rule accepts right after it has counted.
     `accept` ends only that chain."""
     counted = [(flow, family) for family in (6, 4) for flow in _FLOWS if flow.hook == hook]
-    for point, priority in _POINTS.items():
+    for point, priority in POINTS.items():
         rules = (
             f"{only_ipv(family)} {flow.selector} counter name {flow.counter(family, point)} accept"
             for flow, family in counted
@@ -72,19 +72,28 @@ def counting_chains(hook: str) -> Chains:
         yield f"count_{hook}_{point}", f"filter hook {hook} priority {priority}", [*_NOT_COUNTED[hook], *rules]
 
 
-class _Drops(Struct, frozen=True):
+def was_dropped(counts: Mapping[str, int]) -> bool:
+    """Whether a foreign chain has dropped packets, of which none has passed. `counts` are by point."""
+    dropped_before_rules = counts["entered"] and not counts["before_rules"]
+    return bool(dropped_before_rules or counts["after_rules"])
+
+
+class Drops(Struct, frozen=True):
     first_at: float
     last_at: float
 
     def is_persistent(self, now: float) -> bool:
         return self.last_at - self.first_at >= DROPPING_SECONDS and now - self.first_at >= NOTHING_PASSES_SECONDS
 
+    def has_expired(self, now: float) -> bool:
+        return now >= self.last_at + EXPIRY_SECONDS
+
 
 class DropMonitor:
     """Reports a flow whose packets keep being dropped while none of them passes."""
 
     def __init__(self) -> None:
-        self._drops: dict[tuple[_Flow, int], _Drops] = {}
+        self._drops: dict[tuple[_Flow, int], Drops] = {}
         """By flow and family, the drops since a packet has last passed."""
 
     def record(self, increments: Counter[str], now: float) -> None:
@@ -92,14 +101,13 @@ class DropMonitor:
         if not increments and not self._drops:
             return
         for flow, family in product(_FLOWS, (4, 6)):
-            entered, before_rules, after_rules, passed = (increments[flow.counter(family, point)] for point in _POINTS)
-            dropped_before_rules = entered and not before_rules
+            counts = {point: increments[flow.counter(family, point)] for point in POINTS}
             drops = self._drops.get((flow, family))
-            if passed:
+            if counts["passed"]:
                 self._drops.pop((flow, family), None)
-            elif dropped_before_rules or after_rules:  # As nothing has passed, packets after the rules were dropped.
-                self._drops[flow, family] = _Drops(first_at=drops.first_at if drops else now, last_at=now)
-            elif drops and now >= drops.last_at + EXPIRY_SECONDS:
+            elif was_dropped(counts):
+                self._drops[flow, family] = Drops(first_at=drops.first_at if drops else now, last_at=now)
+            elif drops and drops.has_expired(now):
                 del self._drops[flow, family]
 
     def problems(self, list_suspects: ListSuspectChains, now: float) -> Iterator[Problem]:

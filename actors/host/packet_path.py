@@ -42,7 +42,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import permutations
 
-from actors.host import dropped_packets, lan_monitor, uplink_monitor
+from actors.host import blocked_services, dropped_packets, lan_monitor, uplink_monitor
 from actors.host.confinement import confining_chains
 from actors.host.devices import masquerade_devices, may_use_other_mesh_exit, skip_device_nat
 from actors.host.forwarding import ForwardingPlan, forwards
@@ -489,6 +489,7 @@ def _count_traffic(layout: Layout) -> Chains:
         yield from dropped_packets.counting_chains("output")
     if any(ForwardingPlan(layout, is_filtered=True).openings()):  # Accept rules that foreign firewalls need.
         yield from dropped_packets.counting_chains("forward")
+    yield from blocked_services.counting_chains(layout)
     if layout.is_exit:
         yield from uplink_monitor.counting_chains()
     yield from lan_monitor.remembering_chains()

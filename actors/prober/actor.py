@@ -90,7 +90,9 @@ class ProberActor(Actor):
         for check, fault in report.faults.items():
             if fault == before.get(check):
                 continue
-            if fault:
+            if check in report.last_resorts:
+                self.runtime.log("warning", "this node is only a last resort", service=check.host, reason=fault)
+            elif fault:
                 self.runtime.log("warning", "this node does not serve a service", service=check.host, reason=fault)
             else:
                 self.runtime.log("info", "a service passes its check", service=check.host)

@@ -185,6 +185,7 @@ class _InstantProbe:
     """A `actors.prober.service_monitor.Probe` that is over at once."""
 
     fault: str
+    is_waiting: bool = False
 
     def poll(self) -> bool:
         return True
@@ -217,7 +218,7 @@ class Prober(Actor):
     def act(self, schedule: Schedule) -> list[Message]:
         return [*self._services.act(schedule)]
 
-    def _probe_service(self, check: m.ServiceCheck) -> _InstantProbe:
+    def _probe_service(self, check: m.ServiceCheck, must_react: bool) -> _InstantProbe:
         return _InstantProbe("" if self._reached else f"its check of port {check.port} failed: Connection refused")
 
     def problems(self) -> Iterable[Problem]:

@@ -39,12 +39,14 @@ class WithheldShare(Advertiser):  # A subnet that is configured, but not adverti
 
 class ProviderRow(NodeName):
     state: Literal["healthy", "daemon-down", "failing", "offline", "pending", "removed"]
-    """`healthy` offers the address, `failing` has withdrawn it, `pending` has reported neither, and `removed` is no
-    member any more. The offer of `daemon-down` stands, but its check does not run."""
+    """`healthy` offers the address, `failing` has withdrawn it or is a last resort, `pending` has reported neither, and
+    `removed` is no member any more. The offer of `daemon-down` stands, but its check does not run."""
     reason: str
     """Why the provider does not serve. Empty if it is healthy."""
     used: bool
     """Whether this node's connections go to this provider."""
+    last_resort: bool
+    """Whether it is `failing`, but still gets the users if no provider is healthy."""
 
 
 class ServiceAddressRow(TypedDict):  # One address that several members serve: `name add --served-by`.

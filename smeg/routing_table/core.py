@@ -86,8 +86,8 @@ class RoutingTable(Scheduled):
         """The meshes for which the next `act` runs `_update_mesh`."""
         self._early_reports: dict[str, m.AdvertisementsChecked] = {}
         """The Host actor's checks of offers in meshes that are not known yet. Inputs may arrive in any order."""
-        self._service_verdicts: dict[str, Mapping[m.ServiceCheck, str]] = {}
-        """By mesh, the result of each health check of a service address: why it fails, or empty if it passes."""
+        self._service_reports: dict[str, m.ServicesChecked] = {}
+        """By mesh, the results of the health checks of service addresses."""
         self._mesh_prefixes: frozenset[IPv6Network] = frozenset()
         self._expiry_at: float | None = None
         self._bridged_by_others: frozenset[tuple[str, str]] = frozenset()
@@ -119,7 +119,7 @@ class RoutingTable(Scheduled):
                 self._set_policies()
             case m.MeshStopped():
                 self._meshes.pop(message.mesh, None)
-                self._service_verdicts.pop(message.mesh, None)
+                self._service_reports.pop(message.mesh, None)
                 self.path_vector.leave(message.mesh)
                 for routed in self._meshes.values():
                     routed.withdraw_routes_through(message.mesh)
@@ -136,7 +136,7 @@ class RoutingTable(Scheduled):
                 self._changed_meshes |= self._meshes.keys()
                 self._update_originated()
             case m.ServicesChecked(mesh):
-                self._service_verdicts[mesh] = message.faults
+                self._service_reports[mesh] = message
                 self._changed_meshes.add(mesh)
             case m.AdvertisementsChecked(mesh) if mesh in self._meshes:
                 self._meshes[mesh].offers.set_report(message)
@@ -307,7 +307,7 @@ class RoutingTable(Scheduled):
 
     def _update_ipv4(self, routed: RoutedMesh, now: float) -> None:
         """Update a mesh's IPv4 addresses, and the IPv4 subnets and service addresses that this node offers there."""
-        routed.services.verdicts = self._service_verdicts.get(routed.id, {})
+        routed.services.report = self._service_reports.get(routed.id, m.ServicesChecked(routed.id, {}))
         routed.services.domain = f"{routed.name}.{self._policy.dns_zone}"
         routed.update_ipv4(self._policy.shares, self._health.lost, needed=self._policy.ipv4, wall=self._wall(), now=now)
 

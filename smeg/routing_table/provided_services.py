@@ -17,6 +17,7 @@ from smeg.model.membership.published_ports import published_ports
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.route_policy import PrefixFilter
 from smeg.model.routes.shares import MAX_SHARES, Share
+from smeg.model.routes.withheld_offers import FIREWALL_DROPS, Withheld
 from smeg.model.service_permissions import share_of
 from smeg.model.settings.service_addresses import ServiceAddress
 
@@ -35,7 +36,9 @@ class ProvidedServices:
         self.healthy: tuple[ServiceAddress, ...] = ()
         self.failures: Mapping[IPv6Network, str] = {}
         """Why this node does not serve an address, by its IPv4-mapped prefix."""
-        self.verdicts: Mapping[m.ServiceCheck, str] = {}
+        self.impaired: Mapping[IPv6Network, str] = {}
+        """Why a service among `healthy` is only a last resort."""
+        self.report = m.ServicesChecked("", {})
         """The Prober's latest report."""
         self.own_address: IPv4Address | None = None
         self.domain = ""
@@ -53,6 +56,11 @@ class ProvidedServices:
     def checks(self) -> tuple[m.ServiceCheck, ...]:
         checks = (self._check(service) for service in self._eligible)
         return tuple(check for check in checks if check is not None)
+
+    def timing_out(self, marks: Withheld) -> frozenset[IPv4Address]:
+        """The services that these published marks show as a last resort because of their checks."""
+        by_checks = {prefix for prefix, reason in marks.items() if reason != FIREWALL_DROPS}
+        return frozenset(service.address for service in self._eligible if mapped(service.network) in by_checks)
 
     def among(self, shares: Collection[Share]) -> tuple[ServiceAddress, ...]:
         """The healthy services that are in `shares`. The others wait for the initial sync."""
@@ -89,15 +97,20 @@ class ProvidedServices:
         self._eligible.sort(key=lambda service: service.name)
 
         healthy = []
+        impaired = {}
         for service in self._eligible:
             fault = self._verdict(service)
             has_passed = fault == ""
-            if fault:
+            if fault and self._check(service) in self.report.last_resorts:
+                impaired[mapped(service.network)] = fault
+                healthy.append(service)
+            elif fault:
                 failures[mapped(service.network)] = fault
             elif has_passed or service.address in in_use:  # Without a verdict, a service stays as it was.
                 healthy.append(service)
         self.healthy = tuple(healthy)
         self.failures = failures
+        self.impaired = impaired
 
     def _named(self, facts: MeshFacts) -> list[ServiceAddress]:
         return facts.service_permissions.provided_by(self._own)
@@ -107,10 +120,17 @@ class ProvidedServices:
         if service.check_port is None:
             return ""
         check = self._check(service)
-        return None if check is None else self.verdicts.get(check)
+        return None if check is None else self.report.faults.get(check)
 
     def _check(self, service: ServiceAddress) -> m.ServiceCheck | None:
         if service.check_port is None or self.own_address is None:
             return None
-        host = f"{service.name}.{self.domain}"
-        return m.ServiceCheck(service.address, self.own_address, service.check_port, service.check.path, host)
+        return m.ServiceCheck(
+            address=service.address,
+            target=self.own_address,
+            port=service.check_port,
+            path=service.check.path,
+            host=f"{service.name}.{self.domain}",
+            uses_tls=service.check.uses_tls_at(service.check_port),
+            served_ports=tuple(range(each.first, each.last + 1) for each in service.ports if each.protocol == "tcp"),
+        )

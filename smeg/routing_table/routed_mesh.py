@@ -272,7 +272,7 @@ class RoutedMesh:
         if checks == self._sent_checks:
             return []
         self._sent_checks = checks
-        return [m.ServiceChecksWanted(self.id, checks)]
+        return [m.ServiceChecksWanted(self.id, checks, self.services.timing_out(self._inherited_marks))]
 
     def used_exits(self) -> set[NodeKey]:
         """The exit nodes that get any part of this node's traffic."""
@@ -342,7 +342,7 @@ class RoutedMesh:
         self._forbidden_offers = forbidden
 
         published_before = (self.withheld, self.chain, self.lans)
-        impaired = {**self._inherited_marks, **self.offers.impaired}
+        impaired = {**self._inherited_marks, **self.offers.impaired, **self.services.impaired}
 
         # An impaired exit node is published among the reasons in `withheld`, and an impaired subnet in `lans`.
         reasons: dict[IPv6Network, str] = {}
@@ -352,7 +352,7 @@ class RoutedMesh:
         reasons_of_allowed = {prefix: why for prefix, why in reasons.items() if self.may_offer(prefix)}
         self.withheld = {**reasons_of_allowed, **self.services.failures}
 
-        advertised = policy.offers - forbidden - self.offers.withheld
+        advertised = (policy.offers | self.services.offers) - forbidden - self.offers.withheld
         self.lans = m.LansChecked(
             addresses={prefix: address for prefix, address in health.lans.addresses.items() if prefix in advertised},
             impaired={prefix: why for prefix, why in impaired.items() if prefix in advertised},

@@ -1,9 +1,11 @@
 """Only lasting drops by another firewall are a problem."""
 
 from collections import Counter
+from ipaddress import IPv4Address
 
 import pytest
 
+from actors.host.blocked_services import BlockedServices
 from actors.host.dropped_packets import DropMonitor
 
 POINTS = ("entered", "before_rules", "after_rules", "passed")
@@ -33,3 +35,23 @@ def test_packets_that_vanish_between_the_counters(flow, code, intervals, is_prob
         now += 10
         watch.record(Counter(f"{flow}_{point}" for reached in packets for point in POINTS[:reached]), now)
     assert [each.code for each in watch.problems(lambda *_: (), now)] == [code] * is_problem
+
+
+@pytest.mark.parametrize(
+    ("intervals", "is_last_resort"),
+    [
+        ([[EARLY], [LATE]], True),
+        ([[EARLY], [EARLY], *[[]] * 30], True),
+        ([[EARLY] * 9, *[[]] * 6, [EARLY]], False),
+        ([[BY_RULES]] * 3, False),
+        ([[EARLY, PASSED]] * 3, False),
+        ([[EARLY], [EARLY], [PASSED]], False),
+    ],
+)
+def test_a_service_whose_requests_all_vanish_is_a_last_resort_until_one_passes(intervals, is_last_resort):
+    services, now = BlockedServices(), 0
+    services.served = [IPv4Address("10.9.191.7"), IPv4Address("10.9.191.8")]
+    for packets in intervals:
+        now += 10
+        services.record(Counter(f"service_0a09bf07_{point}" for reached in packets for point in POINTS[:reached]), now)
+    assert [str(each.network_address.ipv4_mapped) for each in services.impairments] == ["10.9.191.7"] * is_last_resort

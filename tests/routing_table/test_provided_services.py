@@ -12,7 +12,8 @@ from smeg.model.addressing import ipv4
 from smeg.model.membership import published_ports
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.model.routes.shares import MAX_SHARES, Share
-from smeg.model.settings.health_checks import HealthCheck
+from smeg.model.routes.withheld_offers import FIREWALL_DROPS
+from smeg.model.settings.health_checks import HealthCheck, parse_check
 from smeg.model.settings.service_addresses import PortRange, ServiceAddress
 from smeg.routing_table.core import RoutingTable
 from smeg.routing_table.provided_services import IN_USERSPACE, NO_ROOM, NOT_EXPORTED
@@ -23,6 +24,7 @@ from tests.routing_table.routed_meshes import Meshes, annex
 
 MAY = grant(prefixes=("::ffff:0.0.0.0/96",))
 POLICY = RoutePolicy(awaits_host=True, dns_zone="internal")
+TIMEOUT = "its check of port 8080 got no reaction within 1 s"
 REFUSED = "its check of port 8080 failed: Connection refused"
 
 
@@ -76,7 +78,9 @@ class World(Meshes):
         return sent[-1].checks if sent else ()
 
     def report_checks(self, daemon, fault=""):
-        daemon.table.handle(m.ServicesChecked(self.mesh, dict.fromkeys(self.checks(daemon), fault)), self.now)
+        checks = self.checks(daemon)
+        last_resorts = frozenset(checks if fault == TIMEOUT else ())
+        daemon.table.handle(m.ServicesChecked(self.mesh, dict.fromkeys(checks, fault), last_resorts), self.now)
         self.wait()
 
     def translated(self, daemon):
@@ -104,7 +108,9 @@ class World(Meshes):
 def test_a_new_offer_waits_for_the_check_and_then_for_the_host():
     world = World(check=HealthCheck(path="/healthz"))
     own_address = world.web.routes[world.mesh].address.ip
-    check = m.ServiceCheck(world.wiki.address, own_address, 8080, "/healthz", "wiki.a.internal")
+    check = m.ServiceCheck(
+        world.wiki.address, own_address, 8080, "/healthz", "wiki.a.internal", False, (range(8080, 8081),)
+    )
     assert world.checks(world.web) == (check,)
     assert world.translated(world.web) == ()
     assert world.withheld(world.web) == {}
@@ -144,6 +150,47 @@ def test_a_provider_uses_itself_until_its_check_fails_and_then_says_why():
     assert world.withheld(world.web) == {}
     assert world.provider_for(world.web) is None
     assert world.provider_for(world.user) == "spare"
+
+
+@pytest.mark.parametrize(
+    ("check", "port", "expected"),
+    [
+        ("/up", 443, (443, True)),
+        ("/up", 8443, (8443, False)),
+        ("tcp", 443, (443, False)),
+        ("http:///up", 443, (443, False)),
+        ("https://:8008/up", 5432, (8008, True)),
+    ],
+)
+def test_a_check_uses_tls_by_its_scheme_and_a_bare_path_by_its_port(check, port, expected):
+    world = World(check=parse_check(check), ports=(PortRange("tcp", port, port),))
+    assert [(each.port, each.uses_tls) for each in world.checks(world.web)] == [expected]
+
+
+def test_a_provider_that_times_out_gets_the_users_only_if_no_other_is_healthy():
+    world = World()
+    world.serve(world.web)
+    world.serve(world.spare)
+    world.report_checks(world.web, TIMEOUT)
+    assert world.provider_for(world.user) == "spare"
+    world.report_checks(world.spare, TIMEOUT)
+    assert world.provider_for(world.user) == "spare"
+    world.report_checks(world.spare, REFUSED)
+    assert world.provider_for(world.user) == "web"
+
+
+@pytest.mark.parametrize("is_firewall", [False, True])
+def test_a_restarted_provider_tells_its_prober_which_checks_were_timing_out(is_firewall):
+    world = World()
+    world.serve(world.web)
+    if is_firewall:
+        world.web.table.handle(m.LansChecked({}, {world.prefix: FIREWALL_DROPS}), world.now)
+    world.report_checks(world.web, "" if is_firewall else TIMEOUT)
+    world.restart(world.web)
+    world.wait()
+    assert world.prefix in world.web.advertisements[world.mesh].impaired
+    wanted = world.web.table.all(m.ServiceChecksWanted, world.mesh)[0]
+    assert wanted.last_resorts == (set() if is_firewall else {world.wiki.address})
 
 
 def test_users_keep_their_ipv4_addresses_while_no_provider_is_healthy():

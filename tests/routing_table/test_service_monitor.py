@@ -54,6 +54,10 @@ class Probe:
         self.fault = fault
         self.is_closed = False
 
+    @property
+    def is_waiting(self):
+        return self.fault == SILENT
+
     def poll(self):
         return self.fault != SILENT
 
@@ -62,14 +66,15 @@ class Probe:
 
 
 class Bench:
-    def __init__(self, faults):
+    def __init__(self, faults, last_resorts=frozenset()):
         self.faults = faults
         self.probes = []
         self.now = 0.0
         self.monitor = ServiceMonitor(self._start)
-        self.monitor.handle(m.ServiceChecksWanted("home", tuple(faults)), self.now)
+        self.monitor.handle(m.ServiceChecksWanted("home", tuple(faults), last_resorts), self.now)
 
-    def _start(self, check):
+    def _start(self, check, must_react):
+        self.must_react = must_react
         self.probes.append(Probe(self.faults[check]))
         return self.probes[-1]
 
@@ -78,6 +83,7 @@ class Bench:
         end = self.now + seconds
         for _ in range(1000):
             reports, deadline = act_until_settled(self.monitor.act, self.now)
+            self.last_resorts = reports[-1].last_resorts if reports else None
             if deadline is None or deadline > end:
                 self.now = end
                 return reports[-1].faults if reports else None
@@ -90,7 +96,7 @@ def test_a_silent_program_times_out_and_delays_no_other_check():
     assert bench.run(1.9) == {DNS: ""}
     assert bench.run(0.2) == {WIKI: SILENT, DNS: ""}
     assert len(bench.probes) == 6
-    assert sum(not probe.is_closed for probe in bench.probes) == 1
+    assert sum(not probe.is_closed for probe in bench.probes) == 2
 
 
 def test_a_new_check_waits_for_the_mesh_address_of_the_host():
@@ -117,3 +123,60 @@ def test_the_checks_end_with_their_mesh():
         bench.monitor.handle(m.MeshStopped(mesh, None), bench.now)
     assert bench.run(5.0) is None
     assert [probe.is_closed for probe in bench.probes] == [True]
+
+
+@given(st.lists(st.sampled_from(["", SILENT, "503"]), max_size=40))
+def test_a_failing_check_is_a_last_resort_if_it_has_only_timed_out_since_it_passed(faults):
+    health = ServiceHealth()
+    since_it_passed = ["it never has"]
+    for second, fault in enumerate(faults):
+        health.record(fault, float(second), is_timeout=fault == SILENT)
+        since_it_passed = [] if health.verdict == fault == "" else [*since_it_passed, fault]
+        assert health.is_last_resort == (bool(health.verdict) and set(since_it_passed) <= {"", SILENT})
+
+
+def hung():
+    bench = Bench({WIKI: ""})
+    bench.run(0.5)
+    bench.faults[WIKI] = SILENT
+    assert bench.run(3.0) == {WIKI: SILENT}
+    assert bench.last_resorts == {WIKI}
+    return bench
+
+
+def answer_late(bench, fault):
+    next(probe for probe in bench.probes if not probe.is_closed).fault = fault
+    bench.run(0.2)
+
+
+def test_a_last_resort_is_healthy_again_after_ten_seconds_of_success():
+    bench = hung()
+    bench.faults[WIKI] = ""
+    assert (bench.run(5.0), bench.last_resorts) == ({WIKI: RECOVERING}, {WIKI})
+    assert (bench.run(7.0), bench.last_resorts) == ({WIKI: ""}, set())
+
+
+def test_a_late_error_withdraws_and_late_successes_end_that_after_ten_seconds():
+    bench = hung()
+    answer_late(bench, "503")
+    for _ in range(4):
+        bench.run(2.0)
+        answer_late(bench, "")
+        assert bench.last_resorts == set()
+    bench.run(2.0)
+    answer_late(bench, "")
+    assert bench.last_resorts == {WIKI}
+
+
+def test_only_a_server_that_has_reacted_before_has_to_react():
+    bench = Bench({WIKI: "refused"})
+    bench.run(3.0)
+    assert not bench.must_react
+    assert hung().must_react
+
+
+def test_a_hung_server_stays_a_last_resort_after_a_restart_of_the_daemon():
+    bench = Bench({WIKI: SILENT}, frozenset({WIKI.address}))
+    bench.run(30.0)
+    assert bench.must_react
+    assert bench.last_resorts == {WIKI}

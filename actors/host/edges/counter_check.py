@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 from contextlib import closing
 
+from actors.host.blocked_services import BlockedServices
 from actors.host.dropped_packets import DropMonitor
 from actors.host.outcome import Outcome
 from actors.host.uplink_monitor import UplinkMonitor
@@ -37,6 +38,7 @@ class CounterCheck:
     def __init__(self) -> None:
         self.problems: list[Problem] = []
         self.uplink = UplinkMonitor()
+        self.services = BlockedServices()
         self._drops = DropMonitor()
         self._raw_counters: list[bytes] | None = None
         self._counts: Counter[str] = Counter()
@@ -45,17 +47,23 @@ class CounterCheck:
         self._next_poll_at = self._fast_polls_until = 0.0
         self._listing_commands_cache: dict[tuple[object, ...], Sequence[str]] = {}
 
+    @property
+    def _needs_counters(self) -> bool:
+        return self._is_monitoring or bool(self.services.served)
+
     def host_checked(self, outcome: Outcome) -> None:
         """Start or stop monitoring. `outcome` has the wanted setup (`layout`) and the result of applying it."""
         self._listing_commands_cache.clear()
         if not outcome.layout.is_exit:
             self.uplink = UplinkMonitor()
             self.problems = [each for each in self.problems if each != _NO_INTERNET_PROBLEM]
+        self.services.served = [service.address for service, _ in outcome.layout.service_addresses()]
         # `blocked_openings` are accept rules that a foreign firewall lacks. They are already reported, with a fix.
         has_known_problem = outcome.applied.table_error or outcome.applied.blocked_openings
         self._is_monitoring = bool(outcome.layout.meshes) and not has_known_problem
         if not self._is_monitoring:
             self.problems, self._drops, self.uplink = [], DropMonitor(), UplinkMonitor()
+        if not self._needs_counters:
             self._raw_counters = None
             self._next_poll_at = 0.0
 
@@ -65,7 +73,7 @@ class CounterCheck:
         self.problems, self._drops, self._raw_counters = [], DropMonitor(), None
 
     def act(self, schedule: Schedule) -> None:
-        if not self._is_monitoring or not schedule.is_due(self._next_poll_at):
+        if not self._needs_counters or not schedule.is_due(self._next_poll_at):
             return
         now = schedule.now
         try:
@@ -73,8 +81,10 @@ class CounterCheck:
         except LocalError as error:
             self.problems = [error.problem]
         else:
-            self._drops.record(increments, now)
-            self.uplink.record(increments, now)
+            self.services.record(increments, now)
+            if self._is_monitoring:
+                self._drops.record(increments, now)
+                self.uplink.record(increments, now)
             self.problems = list(self._drops.problems(self._listing_commands, now))
             self.problems += [_NO_INTERNET_PROBLEM] if self.uplink.is_down else []
             if increments:

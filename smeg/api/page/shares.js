@@ -52,15 +52,19 @@ export function shareCards(context) {
 function serviceList({ service_addresses: services }) {
   if (!services.length) return [empty("No services yet.")];
   const rows = services.flatMap((service) =>
-    service.providers.map(({ name, state, reason, used }) => ({
+    service.providers.map(({ name, state, reason, used, last_resort: isLastResort }) => ({
       ...service,
       provider: name,
       state: used && state !== "daemon-down" ? "in use" : state,
       reason,
+      isLastResort,
     })),
   );
   const failures = rows.filter((row) => row.reason);
-  const verb = (row) => (row.state === "daemon-down" ? "might not serve" : "does not serve");
+  const verb = (row) => {
+    if (row.isLastResort) return "is only a last resort for";
+    return row.state === "daemon-down" ? "might not serve" : "does not serve";
+  };
   return [
     table(rows, SERVICE_COLUMNS),
     ...failures.map((row) => h("p", {}, `${row.provider} ${verb(row)} ${row.name}: ${row.reason}`)),

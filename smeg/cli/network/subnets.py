@@ -155,6 +155,8 @@ def _show_services(services: Sequence[ServiceAddressRow]) -> None:
             if provider["reason"]:
                 subject = f"{service['name']} in {service['mesh']}"
                 verb = "might not serve" if is_unchecked else "does not serve"
+                if provider.get("last_resort"):
+                    verb = "is only a last resort for"
                 notes.append(f"{provider['name']} {verb} {subject}: {provider['reason']}")
     columns = {
         "SERVICE": "name",

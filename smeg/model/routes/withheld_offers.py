@@ -2,8 +2,8 @@
 
 The list is the annex `LABEL`, by which `status` on other nodes explains a missing route. IPv4 subnets are IPv4-mapped,
 and `::/0` is the exit node. An exit node that is listed but still advertised is degraded, and only a last resort.
-An impaired subnet is a last resort, too. It is listed under `last_resort`, because members report any of the
-`networks` as withdrawn. `unserved` lists the further subnets that members must keep off their default routes: those
+An impaired subnet or service is a last resort, too. It is listed under `last_resort`, because members report any of
+the `networks` as withdrawn. `unserved` lists the further subnets that members must keep off their default routes: those
 that await their checks after a restart, the configured mapped subnets of all these, and on a bridge the subnets whose
 routers in another mesh are offline.
 """
@@ -33,6 +33,8 @@ MAX_OFFERS = 48
 """Offers in the annex. A withheld exit is never cut off, because `::/0` sorts first."""
 MAX_REASON_CHARACTERS = 200
 _MAX_IMPAIRMENT_REASONS = 4
+FIREWALL_DROPS = "its firewall has dropped all requests for the service, and none has passed since"
+"""This is a wire format: a restarted provider tells its own mark from that of a health check by this text."""
 _NO_ROUTER = "it has no route there"
 Withheld = Mapping[IPv6Network, str]
 """The reason for each offer, as a clause in which "it" is the member."""
@@ -54,7 +56,7 @@ def body(withheld: Withheld, impaired: Withheld | None = None, unserved: Collect
 def _with_few_reasons(impaired: Withheld) -> Withheld:
     """Each subnet may have its own reason, and all of them would not fit into an annex."""
     kept = sorted(set(impaired.values()))[:_MAX_IMPAIRMENT_REASONS]
-    return {prefix: why if why in kept else "its LAN does not answer" for prefix, why in impaired.items()}
+    return {prefix: why if why in kept else "it gets no answer there" for prefix, why in impaired.items()}
 
 
 def _by_reason(offers: Withheld, limit: int) -> dict[str, list[str]]:

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from smeg.model.settings.dns_records import MAX_PORT
 
+HTTPS_PORT = 443
 # The path is printable ASCII without spaces, so that it cannot break the line of an HTTP request.
 _NOTATION = re.compile(r"(?:(?P<scheme>tcp|https?)://(?::(?P<port>[0-9]{1,5}))?)?(?P<path>/[!-~]{0,255})?")
 
@@ -24,6 +25,10 @@ class HealthCheck(Struct, frozen=True):
     @property
     def is_known_to_1_9(self) -> bool:
         return not self.scheme and self.port is None
+
+    def uses_tls_at(self, port: int) -> bool:
+        is_bare_path = not self.scheme and bool(self.path)
+        return self.scheme == "https" or (is_bare_path and port == HTTPS_PORT)
 
     def __str__(self) -> str:
         """The inverse of `parse_check`. It is empty for the default check."""

@@ -47,8 +47,12 @@ class ServiceReport(Struct, frozen=True):
 
     @property
     def offering(self) -> list[NodeKey]:
-        """The providers that routing can choose. A daemon that is down may only be restarting."""
+        """The providers that routing prefers to the `last_resorts`. A daemon that is down may only be restarting."""
         return [each.node for each in self.providers if each.state in ("healthy", "daemon-down")]
+
+    @property
+    def last_resorts(self) -> list[NodeKey]:
+        return [each.node for each in self.providers if each.is_last_resort]
 
     @property
     def is_starting(self) -> bool:
@@ -65,7 +69,7 @@ class ServiceReport(Struct, frozen=True):
         prefix = ipv4.mapped(self.service.network)
         routes = self.view.routes.ipv4 if self.view.routes is not None else ()
         provider = next((route.via for route in routes if route.prefix == prefix), self.own)
-        return provider if provider in self.offering else None
+        return provider if provider in (*self.offering, *self.last_resorts) else None
 
     def name_of(self, node: NodeKey) -> str:
         return "this node" if node == self.own else self.view.display_name(node)
@@ -73,6 +77,8 @@ class ServiceReport(Struct, frozen=True):
     def describe_unavailable(self, provider: ProviderState) -> str:
         service = f"{self.service.name} in {self.view.name}"
         verb = "might not serve" if provider.state == "daemon-down" else "does not serve"
+        if provider.is_last_resort:
+            verb = "is only a last resort for"
         return f"{self.name_of(provider.node)} {verb} {service}: {provider.reason}"
 
     def row(self) -> ServiceAddressRow:
@@ -83,6 +89,7 @@ class ServiceReport(Struct, frozen=True):
                 "state": each.state,
                 "reason": each.reason,
                 "used": each.node == used,
+                "last_resort": each.is_last_resort,
             }
             for each in self.providers
         ]
