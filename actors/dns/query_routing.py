@@ -8,6 +8,7 @@ of this host that the requester must not see. The first matching row applies:
 | an exit node's user | an update, signed or non-recursive, and was sent to a public server | `ToOriginalServer` |
 | an exit node's user, a container, a device | malformed, for `localhost`, or for a hidden mesh | `Reply` |
 | an exit node's user that is its DNS server | any other that was sent to a public server | `ToOriginalServer` |
+| an exit node's user that is its DNS server | a reverse lookup of a private address (RFC 6303) | `Reply`: NXDOMAIN |
 | an exit node's user that is its DNS server | any other | `ToInternetDns` |
 | an exit node's user | any other | `ToResolvers` |
 | a disabled device | for any mesh, its DNS records or split DNS domains, or below `.local` | `Reply`: NXDOMAIN |
@@ -33,10 +34,13 @@ of this host that the requester must not see. The first matching row applies:
 from __future__ import annotations
 
 from collections.abc import Callable
+from ipaddress import ip_address
 
+import dns.exception
 import dns.flags
 import dns.message
 import dns.rcode
+import dns.reversename
 from dns.rdataclass import RdataClass
 from dns.rdatatype import RdataType
 from msgspec import Struct
@@ -156,10 +160,15 @@ def _for_exit_user(raw: bytes, user: ExitUser) -> Choice:
             return ToOriginalServer(direct_query, server=server)
     if not isinstance(query, dns.message.Message):
         return Reply(query)
-    if not user.is_upstream:
-        return ToResolvers(query, user.hidden)
+    return _for_upstream_member(query, user) if user.is_upstream else ToResolvers(query, user.hidden)
+
+
+def _for_upstream_member(query: dns.message.Message, user: ExitUser) -> Choice:
     server = user.original_server()
-    return ToInternetDns(query, user.hidden) if server is None else ToOriginalServer(query, user.hidden, server=server)
+    if server is not None:
+        return ToOriginalServer(query, user.hidden, server=server)
+    # The probe of `exit use` is such a lookup, and must not depend on a public service.
+    return _error(query, dns.rcode.NXDOMAIN) if _is_private_reverse_name(query) else ToInternetDns(query, user.hidden)
 
 
 def _for_container(raw: bytes, container: Container) -> Choice:
@@ -246,6 +255,13 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
 
 def _is_mdns_name(query: dns.message.Message) -> bool:
     return is_within(dotted(labels_of(query.question[0].name)), "local")
+
+
+def _is_private_reverse_name(query: dns.message.Message) -> bool:
+    try:
+        return not ip_address(dns.reversename.to_address(query.question[0].name)).is_global
+    except (dns.exception.DNSException, ValueError):
+        return False
 
 
 def _error(query: dns.message.Message, rcode: dns.rcode.Rcode) -> Reply:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from ipaddress import ip_address
+
 import dns.flags
 import dns.message
 import dns.rcode
@@ -139,6 +141,14 @@ def test_the_dns_server_of_an_exit_node_never_gets_its_own_query_back(named, exp
     user = ExitUser(all_meshes_hidden(zone_with()), "exit", lambda: named, is_upstream=True)
     assert answerer(user, "example.com") == expected
     assert answerer(user, "web.home.smeg") == "NXDOMAIN"
+
+
+@pytest.mark.parametrize("address", ["127.0.0.1", "192.168.1.20", "fd00::1"])
+def test_the_dns_server_of_an_exit_node_reveals_no_private_address_to_the_public_server(address: str) -> None:
+    user = ExitUser(HiddenMeshes(), "exit", lambda: None, is_upstream=True)
+    assert answerer(user, ip_address(address).reverse_pointer, "PTR") == "NXDOMAIN"
+    for name in ("1.2.3.4.in-addr.arpa", "4.in-addr.arpa", "x.ip6.arpa", "\\255.in-addr.arpa"):
+        assert answerer(user, name, "PTR") == "ToInternetDns"
 
 
 def test_a_disabled_device_is_denied_all_that_belongs_to_a_mesh() -> None:
