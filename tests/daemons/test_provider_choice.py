@@ -46,7 +46,7 @@ def world():
 def add_service(admin, providers, *options):
     """Returns the service address, once all providers offer it."""
     wait_for("all have joined", lambda: {each.name for each in providers} <= admin.members("home").keys(), 20)
-    admin.cli("name", "add", "home", "app", *(f"--served-by={each.name}" for each in providers), *options, check=False)
+    admin.ask("name", "add", "home", "shop", *(f"--served-by={each.name}" for each in providers), *options)
     wait_for_offers(admin, "home", *providers)
     (address,) = addresses(admin, "home")
     return address
@@ -69,7 +69,9 @@ def test_writes_work_again_soon_after_the_primary_of_a_database_has_restarted(wo
     address = add_service(app, [primary, standby], "--port=5432/tcp", "--failback")
 
     def query(node, statement):
-        return node.host.run(["psql", f"host={address} user=postgres connect_timeout=2", "-Atc", statement], check=False)
+        return node.host.run(
+            ["psql", f"host={address} user=postgres connect_timeout=2", "-Atc", statement], check=False
+        )
 
     def all_can_write():
         return all(query(node, "create table if not exists t()").returncode == 0 for node in (app, standby))
