@@ -22,5 +22,5 @@ def test_a_check_is_read_and_survives_being_stored(text, check):
     "text", ["up", "http://web/up", "http://:0/", "http://:65536/", "ftp://:21/", "tcp://:1/up", "/a b", "/up\n", ":80"]
 )
 def test_other_texts_are_refused(text):
-    with pytest.raises(ValueError, match="path|port"):
+    with pytest.raises(ValueError, match=r"path|port"):
         parse_check(text)
