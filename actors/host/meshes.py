@@ -219,7 +219,7 @@ def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
     bridged = {part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen)) for part in parts_of_meshes} - {mesh.overlay}
     with_next_hop = {route.prefix for route in (*routing.routes, *routing.own_routes, *routing.ipv4)}
     served = (ipv4.unmapped(each) for each in with_next_hop if each != ipv4.ALL_IPV4 and not is_part_of_default(each))
-    deferred = (each for each in routing.service_addresses if ipv4.mapped(each.network) in with_next_hop)
+    deferred = (each for each in routing.service_addresses if not routing.uses_own_offer(each))
     ipv4_subnets = routing.beyond  # The subnets that other members share.
     return replace(
         mesh,

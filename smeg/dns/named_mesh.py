@@ -108,9 +108,10 @@ class NamedMesh:
         return () if address is None else (address,)
 
     def is_local(self, target: NodeKey | SubnetHost) -> bool:
-        """Whether the target is this node, a service that it serves now, or in a subnet that it shares."""
+        """Whether the target is this node, a service that it serves to itself, or in a subnet that it shares."""
         if isinstance(target, SubnetHost):
-            if any(service.record.target == target for service in self.routing.service_addresses):
+            served = (service for service in self.routing.service_addresses if service.record.target == target)
+            if any(map(self.routing.uses_own_offer, served)):
                 return True
             return any(each.site == target.site and target.address in each.network for each in self.routing.shares)
         return target in self.index.members and str(self.index.members[target].address) == self.own_address
