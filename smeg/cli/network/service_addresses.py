@@ -75,6 +75,8 @@ def _show_service(result: ChangedServiceAddress, mesh: str, providers: list[Prov
     for each in providers:
         if each["state"] == "healthy":
             report("done", f"{each['name']} serves it")
+        elif each.get("last_resort"):
+            report("warning", f"{each['name']} is only a last resort: {each['reason']}")
         else:
             report("warning", f"{each['name']} does not serve it: {each['reason']}")
     for warning in warnings:
