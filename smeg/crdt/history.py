@@ -28,9 +28,11 @@ from smeg.documents.remove_keys import HISTORY_LISTS, history_list_key
 from smeg.documents.removes import AdminChange, AdminDocument, HistoryList, InviteRevocation, NodeEviction, is_expiry
 from smeg.documents.signed_settings import complete_versions
 from smeg.documents.signing import document_hash
-from smeg.model.addressing.ipv4 import unmapped
+from smeg.model.addressing import ipv4
 from smeg.model.devices.device_log import DeviceChange
+from smeg.model.service_permissions import ServicePermissions
 from smeg.model.settings import name_merging
+from smeg.model.settings.merged_state import merged_state_of
 from smeg.model.settings.setting_history import dated_by_records, times_of_writes
 from smeg.model.settings.setting_kinds import kind_of_setting
 
@@ -50,6 +52,8 @@ def _order(entry: HistoryEntry) -> tuple[int, str, bytes, int, bytes, str]:
 
 def _node_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
     """Each node's latest admission, renewal and leave."""
+    setting = merged_state_of(ipv4.SETTING, store.replica.admin_documents.values()).setting
+    permissions = ServicePermissions(ipv4.read_network(store.mesh, setting).network, services=())
     for node in store.replica.records:
         certified = store.roster.certified(node)
         if certified is None:
@@ -64,7 +68,7 @@ def _node_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
 
         renewal = store.chain.node_certificate(certified).renewal
         if renewal is not None:
-            detail = _describe_grant(certified.grant)
+            detail = _describe_grant(permissions.without_copies(certified.grant))
             if renewal.former is not None:
                 detail += ", new WireGuard key"
             yield HistoryEntry(renewal.at, HistoryEvent.CHANGED, about=node, by=admin.key, detail=detail)
@@ -153,7 +157,7 @@ def _describe_grant(grant: Grant) -> str:
     words: list[str] = [grant.role.value]
     if grant.exit:
         words.append("exit")
-    words += [str(unmapped(prefix)) for prefix in grant.prefixes]
+    words += [str(ipv4.unmapped(prefix)) for prefix in grant.prefixes]
     return ", ".join(words)
 
 

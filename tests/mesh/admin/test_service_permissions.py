@@ -68,6 +68,9 @@ def test_a_copy_from_1_9_stays_in_the_certificate_and_is_hidden() -> None:
     assert mapped(copy) in certified(admin, provider)
     rights = {row["name"]: row["rights"]["prefixes"] for row in admin.dashboard.members(MESH)["members"]}
     assert rights[provider.name] == ["10.0.0.1/32"]
+    (renewal,) = (row["detail"] for row in admin.do("history")["entries"] if row["what"] == "changed")
+    assert "10.0.0.1/32" in renewal
+    assert str(copy) not in renewal
 
 
 def test_with_a_member_of_1_9_providers_can_only_be_removed() -> None:
