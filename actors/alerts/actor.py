@@ -14,8 +14,10 @@ from typing import cast
 from msgspec import Struct
 
 from actors.alerts.edges.client import post, reach
+from actors.alerts.edges.connecting import Route
 from actors.alerts.mesh_alerts import Files, MeshAlerts
-from actors.alerts.sender import Job, MeshState
+from actors.alerts.mesh_state import MeshState
+from actors.alerts.sender import Job
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
@@ -112,7 +114,8 @@ class NotifyActor(Actor):
         if mesh not in self._names or mesh not in self._facts or mesh not in self._liveness:
             return
         is_isolated = self._is_isolated.get(mesh, False)
-        state = MeshState(self._names[mesh], self._own, self._facts[mesh], self._liveness[mesh], is_isolated)
+        wall = self.runtime.wall()
+        state = MeshState(self._names[mesh], self._own, self._facts[mesh], self._liveness[mesh], is_isolated, wall)
         if not state.is_usable:
             self._ready.discard(mesh)
             return
@@ -145,7 +148,7 @@ class NotifyActor(Actor):
         job = finished.job
         if job.alert is not None and finished.attempt.has_succeeded:
             host = job.subscription.url.host
-            self.runtime.log("info", "alert sent", mesh=finished.mesh, webhook=host, changes=len(job.changes))
+            self.runtime.log("info", "alert sent", mesh=finished.mesh, webhook=host, changes=len(job.reports))
 
     def _answer_waiting(self, schedule: Schedule) -> list[m.Reply]:
         out = []
@@ -183,10 +186,10 @@ def _attempt(config: Config, job: Job) -> Attempt:
     """Never raises, because the sender waits for a result."""
     subscription = job.subscription
     try:
-        proxy = proxy_for_programs(config)
+        route = Route(proxy_for_programs(config), subscription.direct)
         if job.alert is None:
-            return reach(subscription.url, proxy)
-        post_as = partial(post, subscription.url, alert=job.alert, proxy=proxy)
+            return reach(subscription.url, route)
+        post_as = partial(post, subscription.url, alert=job.alert, route=route)
         return deliver(subscription.url, subscription.format, post_as)
     except LocalError as error:
         return Attempt(error.problem.message)

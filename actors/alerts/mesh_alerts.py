@@ -10,7 +10,8 @@ from typing import Protocol
 
 from msgspec import Struct
 
-from actors.alerts.sender import Job, MeshState, Sender
+from actors.alerts.mesh_state import MeshState
+from actors.alerts.sender import Job, Sender
 from smeg import messages as m
 from smeg.commands.alerts import TEST_FAILED, AddedWebhook, AddWebhookRequest, WebhookRow
 from smeg.documents.keys import NodeKey
@@ -165,6 +166,7 @@ class MeshAlerts:
         subscription = replace(test.job.subscription, format=attempt.accepted_format)
         before = self._sender.saved if self._sender is not None else SavedAlerts()
         # If the URL is the same, it still awaits the recoveries of the members that were reported to it.
+        # What is owed goes to the new webhook in any case.
         sender = Sender(subscription, replace(before, added=subscription, bindings=test.bindings), self._mesh, now)
         sender.finished(test.job, attempt, now)
         self._write(sender.saved)
@@ -189,6 +191,7 @@ def _subscription(arguments: AddWebhookRequest) -> Subscription:
         watch=_selectors(arguments.get("watch", ())),
         ignore=_selectors(arguments.get("ignore", ())),
         after=arguments.get("after") or DEFAULT_DELAY,
+        direct=arguments.get("direct", False),
     )
 
 

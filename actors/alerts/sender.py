@@ -7,9 +7,8 @@ from hashlib import sha256
 
 from msgspec import Struct
 
-from actors.alerts.outages import Outages
-from actors.alerts.selection import Selection
-from smeg import messages as m
+from actors.alerts.mesh_state import MeshState
+from actors.alerts.outages import Observation, Outages, Report
 from smeg.commands.alerts import WatchedMember, WatchedService, WebhookRow
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
@@ -18,8 +17,6 @@ from smeg.model.alerts.alert import Alert, Change, State, Subject
 from smeg.model.alerts.formats import formats_to_try
 from smeg.model.alerts.subscription import SavedAlerts, Subscription
 from smeg.model.alerts.webhook import Attempt
-from smeg.model.membership.members import Members
-from smeg.model.provider_states import provider_states
 from smeg.problems.daemon import NOTIFY_FAILED, NOTIFY_UNMATCHED
 from smeg.util.backoff import Backoff
 from smeg.util.replacing import replace
@@ -27,48 +24,7 @@ from smeg.util.schedule import Schedule
 
 FIRST_RETRY_SECONDS = 5.0
 LONGEST_RETRY_SECONDS = 300.0
-RECONNECT_SECONDS = 90.0
-"""The shortest timer after the webhook was unreachable. That may have been this node's own outage, after which a
-metered client needs a minute to return."""
-
-
-class MeshState(Struct, frozen=True):
-    """A mesh's members and their liveness, as this node sees them."""
-
-    name: str
-    own: NodeKey
-    facts: m.FactsChanged
-    liveness: m.LivenessChanged
-    is_isolated: bool
-
-    @property
-    def members(self) -> Members:
-        return self.facts.members.with_hidden
-
-    @property
-    def is_usable(self) -> bool:
-        """Without all documents, members seem to have left. To a node that is no member, all of them seem offline."""
-        return self.own in self.members and not self.facts.members.initial_sync.is_awaited
-
-    @property
-    def failed(self) -> frozenset[NodeKey]:
-        """A metered client leaves pruning to its peers, so without any it has only its own timeouts."""
-        if self.is_isolated:
-            return self.liveness.pruned | self.liveness.timed_out_peers
-        return self.liveness.pruned
-
-    def served(self, absent: frozenset[NodeKey]) -> frozenset[str]:
-        """The services that have a healthy provider besides the `absent` members."""
-        states = provider_states(self.facts.facts, absent)
-        served = set()
-        for name, providers in states.items():
-            if any(provider.state == "healthy" for provider in providers):
-                served.add(name)
-        return frozenset(served)
-
-    @property
-    def selection(self) -> Selection:
-        return Selection(self.members, self.facts.facts.settings, self.own)
+"""It limits `Retry-After` too, which some servers give in milliseconds."""
 
 
 class Job(Struct, frozen=True, eq=False):
@@ -76,7 +32,7 @@ class Job(Struct, frozen=True, eq=False):
 
     subscription: Subscription
     alert: Alert | None = None
-    changes: Mapping[Subject, State] = {}
+    reports: Mapping[Subject, Report] = {}
 
 
 class Sender:
@@ -89,13 +45,15 @@ class Sender:
         self._bindings = saved.bindings
         self._url_hash = sha256(subscription.url.secret.encode()).hexdigest()
         reported: list[Subject] = [*saved.reported, *saved.reported_services]
-        self._outages = Outages(reported if saved.reported_to == self._url_hash else ())
+        is_same_webhook = saved.reported_to == self._url_hash
+        self._outages = Outages(subscription.after, reported if is_same_webhook else (), saved.owed)
         self._backoff = Backoff(None, FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS, 2 * LONGEST_RETRY_SECONDS)
         self._retry_at = now
         self._job: Job | None = None
-        self._probed: frozenset[Subject] = frozenset()
-        """The subjects whose timers start if the running job connects."""
-        self._failure: Attempt | None = None
+        self._no_answer: Attempt | None = None
+        """The last attempt, if it failed without an HTTP status."""
+        self._refusal: Attempt | None = None
+        """The last one that failed with a status. Only a post can show that a refusal has ended."""
         self._mesh = mesh
         self._select()
         self.observe(mesh, now)
@@ -107,41 +65,37 @@ class Sender:
     @property
     def saved(self) -> SavedAlerts:
         members = frozenset(each for each in self._outages.reported if not isinstance(each, str))
-        return SavedAlerts(self._added, self._bindings, members, self._url_hash, self._reported_services)
+        services = frozenset(each for each in self._outages.reported if isinstance(each, str))
+        return SavedAlerts(self._added, self._bindings, members, self._url_hash, services, dict(self._outages.owed))
 
     def observe(self, mesh: MeshState, now: float) -> None:
         has_new_facts = mesh.facts is not self._mesh.facts
         self._mesh = mesh
         if has_new_facts:
             self._select()
-        watched = self._watched | self._services | self._services_in_change()
-        self._outages.observe(watched, self._failed(), self._alive(), now)
+        watched = self._watched | self._services
+        seen = Observation(mesh.wall, watched, self._failed(), self._alive(), on_hold=self._services_in_change())
+        self._outages.observe(seen, now)
 
     def restart_timers(self, now: float) -> None:
         """After a gap in this node's knowledge, such as a suspension."""
-        self._probed = frozenset()
         self._outages.restart(now)
 
     def test_job(self) -> Job:
         """The test message names the members and services that are offline already."""
-        changes: dict[Subject, State] = dict.fromkeys(self._failed(), "offline")
-        return Job(self.subscription, replace(self._alert(changes), is_test=True), changes)
+        reports = dict.fromkeys(self._failed(), Report("offline"))
+        return Job(self.subscription, replace(self._alert(reports), is_test=True), reports)
 
     def next_job(self, schedule: Schedule) -> Job | None:
         """The attempt to start now. There is none until the previous one has `finished`."""
+        if self._mesh.hears_most_members:
+            if schedule.is_due(self._outages.next_count()):
+                self._outages.count(schedule.now)
+        elif self._is_unreachable:
+            self._outages.pause()
         if self._job is not None:
             return None
-        if schedule.now < self._retry_at:
-            schedule.wake_at(self._retry_at)
-            return None
-
-        changes = self._outages.due(schedule)
-        if changes:
-            self._job = Job(self.subscription, self._alert(changes), changes)
-            self._probed = self._outages.untimed
-        elif self._outages.untimed or self._is_unreachable:
-            self._job = Job(self.subscription)
-            self._probed = self._outages.untimed
+        self._job = self._choose_job(schedule)
         return self._job
 
     def is_waiting_for(self, job: Job) -> bool:
@@ -150,28 +104,30 @@ class Sender:
     def finished(self, job: Job, attempt: Attempt, now: float) -> None:
         self._shown_format = attempt.accepted_format or self._shown_format
         self._job = None
-        has_reached_webhook = attempt.has_succeeded or attempt.status
-        if has_reached_webhook:
-            delay = max(self.subscription.after, RECONNECT_SECONDS if self._is_unreachable else 0)
-            self._outages.start_timers(self._probed, now + delay)
-        else:
-            # This node may be the one that is offline, and then its view of the members means nothing.
-            self._outages.cancel_timers()
+        if attempt.proves_online:
+            self._outages.count(now)
+        elif not self._mesh.hears_most_members:
+            self._outages.pause()
 
-        if not attempt.has_succeeded:
-            self._failure = attempt
-            self._retry_at = now + max(self._backoff.failed(now), attempt.retry_after)
-        elif job.alert is not None:
-            self._failure = None
-            self._backoff.succeeded()
-            self._outages.delivered(job.changes, now)
-        elif self._is_unreachable:
-            self._failure = None
+        self._no_answer = None
+        if attempt.has_succeeded:
+            if job.alert is not None:
+                self._refusal = None
+                self._backoff.succeeded()
+                self._outages.delivered(job.reports, now)
+            return
+        if attempt.status:
+            self._refusal = attempt
+        else:
+            self._no_answer = attempt
+        # A connection for the timers may fail during the wait, and must not postpone the retry.
+        if now >= self._retry_at:
+            wait = max(self._backoff.failed(now), attempt.retry_after)
+            self._retry_at = now + min(wait, LONGEST_RETRY_SECONDS)
 
     def problems(self) -> Iterator[Problem]:
-        # Only a post can show that a refusal has ended, so a refusal counts only while there is something to post.
-        if self._failure is not None and (self._is_unreachable or self._outages.has_unreported):
-            yield NOTIFY_FAILED.problem(f"alerts cannot be sent: {self._failure.error}")
+        if self._error:
+            yield NOTIFY_FAILED.problem(f"alerts cannot be sent: {self._error}")
         if self._unmatched:
             yield NOTIFY_UNMATCHED.problem(
                 f"alerts are set up for {', '.join(self._unmatched)}, which no member matches"
@@ -192,21 +148,38 @@ class Sender:
             host=subscription.url.host,
             format=self._shown_format,
             after=subscription.after,
+            direct=subscription.direct,
             watch=list(subscription.watch),
             ignore=list(subscription.ignore),
             watched=sorted(watched, key=lambda each: (each["name"], each["node"])),
             services=services,
             configured=self.is_configured,
-            error=self._failure.error if self._failure is not None else "",
+            error=self._error,
         )
 
     @property
-    def _is_unreachable(self) -> bool:
-        return self._failure is not None and not self._failure.status
+    def _error(self) -> str:
+        failure = self._no_answer or self._refusal
+        return failure.error if failure is not None else ""
 
     @property
-    def _reported_services(self) -> frozenset[str]:
-        return frozenset(each for each in self._outages.reported if isinstance(each, str))
+    def _is_unreachable(self) -> bool:
+        return self._no_answer is not None and not self._no_answer.proves_online
+
+    def _choose_job(self, schedule: Schedule) -> Job | None:
+        # Without the members, only a connection shows that this node is online. It is no request, so it needs no
+        # backoff while the host answers.
+        needs_proof = not self._mesh.hears_most_members and not self._is_unreachable
+        if needs_proof and schedule.is_due(self._outages.next_count()):
+            return Job(self.subscription)
+        if schedule.now < self._retry_at:
+            schedule.wake_at(self._retry_at)
+            return None
+
+        reports = self._outages.due(schedule)
+        if reports:
+            return Job(self.subscription, self._alert(reports), reports)
+        return Job(self.subscription) if self._no_answer is not None else None
 
     def _failed(self) -> frozenset[Subject]:
         mesh = self._mesh
@@ -220,12 +193,13 @@ class Sender:
         offline = mesh.liveness.offline
         return (self._watched - offline) | (self._services & mesh.served(absent=offline))
 
-    def _services_in_change(self) -> set[str]:
+    def _services_in_change(self) -> frozenset[str]:
         """`name add --replace` signs a record and an entry, which may arrive apart. Between them the service does not
-        exist, but its recovery is still owed."""
+        exist, but its outage goes on."""
         settings = self._mesh.facts.facts.settings
-        missing = self._reported_services - settings.service_addresses.keys()
-        return {name for name in missing if name in settings.dns_records.by_key}
+        remembered = (each for each in self._outages.subjects if isinstance(each, str))
+        missing = (name for name in remembered if name not in settings.service_addresses)
+        return frozenset(name for name in missing if name in settings.dns_records.by_key)
 
     def _select(self) -> None:
         selection = self._mesh.selection
@@ -235,8 +209,16 @@ class Sender:
         self._services = selection.watched_services(self.subscription, self._bindings)
         self._unmatched = selection.unmatched(self.subscription, self._bindings)
 
-    def _alert(self, states: Mapping[Subject, State]) -> Alert:
-        changes = [self._change(subject, state) for subject, state in states.items()]
+    def _alert(self, reports: Mapping[Subject, Report]) -> Alert:
+        changes = []
+        for subject, report in reports.items():
+            change = self._change(subject, report.state)
+            if report.outage is not None:
+                change = replace(change, began=report.outage.began, ended=report.outage.ended)
+            if change.ended is not None:
+                # A program that acts on `offline` has to learn of a missed outage too.
+                changes.append(replace(change, state="offline"))
+            changes.append(change)
         # Outages come first, and among them services, because a long message is cut.
         changes.sort(key=lambda change: (change.state != "offline", change.kind != "service", change.name, change.id))
         return Alert(self._mesh.name, self._name_of(self._mesh.own), tuple(changes))

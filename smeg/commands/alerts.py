@@ -43,6 +43,8 @@ class WebhookRow(TypedDict):
     format: BodyFormat
     after: int
     """The seconds for which a member must be offline before it is reported."""
+    direct: bool
+    """Whether alerts bypass the kill switch. Otherwise they wait while it blocks."""
     watch: list[str]
     """The names and tags to watch. If it is empty, all permanent members are watched."""
     ignore: list[str]
@@ -54,7 +56,7 @@ class WebhookRow(TypedDict):
     configured: bool
     """Whether the webhook comes from the configuration key `notify`, and not from a command."""
     error: str
-    """Why the last attempt to reach the webhook failed. It is empty if that succeeded."""
+    """Why the last attempt to reach the webhook failed. A refusal stays until a post succeeds."""
 
 
 class WebhookList(TypedDict):
@@ -77,6 +79,8 @@ class AddWebhookRequest(InMesh):
     """Do not watch these members."""
     after: NotRequired[Delay | None]
     """How long a member must be offline before it is reported. Default: 3 minutes."""
+    direct: NotRequired[bool]
+    """Let alerts bypass the kill switch, so that a failed exit node is reported. Default: they wait."""
     format: NotRequired[BodyFormat | None]
     """The body of a post. Default: what a known URL needs, else `text`, or `json` if the webhook refuses that."""
 

@@ -133,13 +133,14 @@ def webhook(value: str | None) -> Subscription:
 
 
 def webhook_with_options(options: Options) -> Subscription:
-    check_option_names(options, required=["url"], optional=["as", "watch", "ignore", "after"])
+    check_option_names(options, required=["url"], optional=["as", "watch", "ignore", "after", "direct"])
     return Subscription(
         url=required(options, "url", _webhook_url, "the URL of a webhook"),
         format=optional(options, "as", _body_format, "text or json", default=None),
         watch=_selectors(options, "watch"),
         ignore=_selectors(options, "ignore"),
         after=optional(options, "after", _alert_delay, _ALERT_DELAY, default=DEFAULT_DELAY),
+        direct=optional(options, "direct", boolean, _BOOLEAN, default=False),
     )
 
 

@@ -58,7 +58,7 @@ def value_text(value: Any) -> str:
 
 
 def _webhook_options(webhook: Subscription) -> dict[str, object]:
-    optional = {"as": webhook.format, "watch": webhook.watch, "ignore": webhook.ignore}
+    optional = {"as": webhook.format, "watch": webhook.watch, "ignore": webhook.ignore, "direct": webhook.direct}
     options = {"url": webhook.url.secret, "after": webhook.after}
     return options | {name: value for name, value in optional.items() if value}
 

@@ -11,6 +11,7 @@ from actors.node.environment import ActorOnDemand
 from actors.runtime.address import ActorKind
 from scenarios.simulated.simulation import Host, World
 from smeg.edges.disk.alerts_file import AlertsFiles
+from smeg.model.alerts.alert import Alert
 from smeg.model.alerts.formats import deliver
 from smeg.model.alerts.webhook import Attempt
 from smeg.util.replacing import replace
@@ -19,6 +20,7 @@ URL = "https://hooks.example.org/secret-topic"
 MESH = "home"
 LATENCY = 0.5
 UNREACHABLE = Attempt("cannot connect to hooks.example.org: timed out")
+PORT_CLOSED = Attempt("cannot connect to hooks.example.org: Connection refused", has_host_answered=True)
 
 
 @dataclass
@@ -26,6 +28,7 @@ class Post:
     time: float
     sender: str
     changes: list[tuple[str, str]]
+    alert: Alert
 
 
 class Webhook:
@@ -44,7 +47,7 @@ class Webhook:
     def answer(self, job, time):
         self.attempt_times.append(time)
         if job.alert is None:
-            return UNREACHABLE if self.failure is UNREACHABLE else Attempt()
+            return self.failure if self.failure in (UNREACHABLE, PORT_CLOSED) else Attempt()
         if self.failure is not None:
             return self.failure
         return deliver(job.subscription.url, job.subscription.format, partial(self._take, job, time))
@@ -52,7 +55,7 @@ class Webhook:
     def _take(self, job, time, body_format):
         if body_format not in self.formats:
             return Attempt("hooks.example.org answered 400 Bad Request", 400)
-        post = Post(time, job.alert.sender, [(change.name, change.state) for change in job.alert.changes])
+        post = Post(time, job.alert.sender, [(change.name, change.state) for change in job.alert.changes], job.alert)
         (self.tests if job.alert.is_test else self.posts).append(post)
         return Attempt(status=200)
 

@@ -73,7 +73,7 @@ def test_a_reboot_is_not_reported(home):
         nas.crash()
         home.run(150)
         nas.boot()
-        home.run(20)
+        home.run(40)
     home.run(200)
     assert home.webhook.posts == []
 
@@ -220,7 +220,7 @@ def test_a_restarted_sender_neither_repeats_an_outage_nor_invents_its_end(tmp_pa
     assert home.webhook.changes() == [OFFLINE, ONLINE]
 
 
-@pytest.mark.parametrize(("retry_after", "waits"), [(0, [5, 10, 20, 40, 80, 160, 300, 300]), (400, [400, 400])])
+@pytest.mark.parametrize(("retry_after", "waits"), [(0, [5, 10, 20, 40, 80, 160, 300, 300]), (43323, [300, 300, 300])])
 def test_a_refused_post_is_retried_with_a_backoff(home, retry_after, waits):
     vps, nas, _ = home.hosts
     vps.notify(after=10)
@@ -228,7 +228,7 @@ def test_a_refused_post_is_retried_with_a_backoff(home, retry_after, waits):
     home.webhook.latency = 0
     nas.crash()
     home.run(1000)
-    _test, _connection, *posts = home.webhook.attempt_times
+    _test, *posts = home.webhook.attempt_times
     assert [round(later - earlier) for earlier, later in pairwise(posts)] == waits
     assert vps.codes() == ["notify-failed"]
     home.webhook.failure = None
@@ -246,7 +246,7 @@ def test_a_hanging_post_delays_no_command_and_no_later_webhook(home):
     assert vps.ask("notify-off", within=0.1, mesh=MESH) == {"changed": True}
     assert not vps.file.exists()
     home.run(1100)
-    assert home.webhook.posts == []
+    assert home.webhook.changes() == [OFFLINE]
     assert vps.ask("notify-off", mesh=MESH) == {"changed": False}
 
 

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from smeg.model.alerts.webhook import Attempt
-from tests.alerts.simulated_senders import UNREACHABLE, Home
+from tests.alerts.simulated_senders import PORT_CLOSED, UNREACHABLE, Home
 
 AFTER = 40
 DETECTION_SECONDS = 30
@@ -29,6 +29,7 @@ class Faults:
         """For each member, the seconds in which a sender with internet could not reach it."""
         self.reachable_times = defaultdict(set)
         self.sender_crashes = []
+        self.wall_at_zero = self.sender.runtime.wall() - int(home.runtime.time)
 
     def inject(self):
         faults = [self.toggle_member] * 3 + [self.toggle_sender, self.toggle_partition, self.toggle_webhook]
@@ -47,7 +48,7 @@ class Faults:
         self._partition([] if self.cut_off else self.members, has_internet=bool(self.cut_off))
 
     def toggle_webhook(self):
-        failures = [UNREACHABLE, Attempt("answered 500", 500), Attempt("answered 429", 429, 60)]
+        failures = [UNREACHABLE, PORT_CLOSED, Attempt("answered 500", 500), Attempt("answered 429", 429, 60)]
         self.home.webhook.failure = None if self.home.webhook.failure else self.random.choice(failures)
 
     def crash_during_next_post(self):
@@ -98,9 +99,13 @@ def check_each_message(faults):
     heard = {member.name: "online" for member in faults.members}
     maybe_unsaved = set()
     for post in webhook.posts:
-        for name, state in post.changes:
+        for change in post.alert.changes:
+            name, state = change.name, change.state
             times = faults.unreachable_times if state == "offline" else faults.reachable_times
-            just_before = range(int(post.time) - DETECTION_SECONDS, int(post.time) + 1)
+            time = int(post.time)
+            if change.ended is not None:
+                time = (change.began if state == "offline" else change.ended) - faults.wall_at_zero
+            just_before = range(time - DETECTION_SECONDS, time + 2)
             assert not times[name].isdisjoint(just_before), f"false: {post}"
             assert state != heard[name] or name in maybe_unsaved, f"duplicate: {post}"
             heard[name] = state

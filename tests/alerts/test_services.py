@@ -6,7 +6,8 @@ import json
 
 import pytest
 
-from actors.alerts.sender import MeshState, Sender
+from actors.alerts.mesh_state import MeshState
+from actors.alerts.sender import Sender
 from smeg.edges.disk.alerts_file import AlertsFiles
 from smeg.model.settings import service_addresses
 from smeg.model.settings.settings_in_force import SettingsInForce
@@ -104,7 +105,9 @@ def test_a_recovery_stays_owed_while_only_the_record_of_a_change_has_arrived(hom
     assert not settings.service_addresses
     facts = replace(view.snapshot, facts=replace(view.facts, settings=settings))
     saved, _ = AlertsFiles(vps.state_dir).load(home.mesh)
-    sender = Sender(saved.added, saved, MeshState(MESH, vps.key, facts, view.liveness, is_isolated=False), now=0)
+    sender = Sender(
+        saved.added, saved, MeshState(MESH, vps.key, facts, view.liveness, is_isolated=False, wall=0), now=0
+    )
     assert sender.saved.reported_services == {"wiki"}
 
 

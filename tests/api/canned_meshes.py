@@ -23,7 +23,7 @@ Row = dict[str, Any]
 WEBHOOK: Row = {
     "mesh": {"name": "home", "id": "abcdefghijklmnop"}, "sender": {"name": "vps", "node": "v" * 52},
     "host": "ntfy.example.org", "format": "text", "after": 180, "watch": [], "ignore": [], "configured": False,
-    "error": "", "services": [],
+    "error": "", "services": [], "direct": False,
     "watched": [
         {"name": "laptop", "node": "l" * 52, "offline": False, "reported": False},
         {"name": "nas", "node": "n" * 52, "offline": True, "reported": True},

@@ -10,6 +10,7 @@ import pytest
 
 from smeg.errors import Problem
 from tests.api.api_service import api_service
+from tests.api.canned_meshes import WEBHOOK
 from tests.cli.commands import STATUS, process, run
 from tests.helpers.canned_daemon import CannedDaemon
 
@@ -28,6 +29,7 @@ def prepare(daemon: CannedDaemon, oslo: tuple[str, ...] = (), rome: tuple[str, .
     meshes = [{"id": "m" * 26, "name": "home", "may_offer": True}]
     exits = {"uses": False, "offers": False, "uses_exits": [], "paused_until": None, "exits": rows, "meshes": meshes}
     daemon.answers |= {"exits": exits | known, "status": STATUS, "exit": {}, "exit-check": WORKS}
+    daemon.answers["notify-list"] = {"webhooks": []}
 
 
 def changes(daemon: CannedDaemon) -> list[Mapping[str, Any]]:
@@ -56,6 +58,17 @@ def test_an_exit_that_does_not_answer_is_reported_and_stays_set(
     assert "error: nothing is answered" in done.stderr
     assert "done:" not in done.stderr
     assert ("the kill switch blocks" in done.stderr) == (not or_direct)
+
+
+@pytest.mark.parametrize(
+    ("webhook", "said"),
+    [({}, "with --direct"), ({"configured": True}, "`direct: true`"), ({"direct": True}, "bypass the kill switch")],
+)
+def test_use_says_what_the_kill_switch_does_to_alerts(daemon: CannedDaemon, webhook: dict, said: str) -> None:
+    prepare(daemon)
+    daemon.answers["notify-list"] = {"webhooks": [WEBHOOK | webhook]}
+    assert said in run(daemon, "exit", "use").stderr
+    assert "alerts" not in run(daemon, "exit", "use", "--or-direct").stderr
 
 
 def test_rules_that_forbid_the_internet_end_the_wait(daemon: CannedDaemon) -> None:

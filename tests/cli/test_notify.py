@@ -25,12 +25,18 @@ def test_add_sends_its_options_and_says_what_to_do_next(daemon):
     done = run(
         daemon, "notify", "add", URL, "--watch", "tag:server", "--ignore", "tv", "--after", "10m", "--as", "JSON"
     )
-    options = {"watch": ["tag:server"], "ignore": ["tv"], "after": 600, "format": "json"}
+    options = {"watch": ["tag:server"], "ignore": ["tv"], "after": 600, "format": "json", "direct": False}
     assert daemon.last() == {"mesh": "home", "url": URL, **options}
     assert done.exit_code == 0
     assert "laptop, nas, pi" in done.stdout
     assert "`--ignore NAME`" in done.stderr
     assert "smeg-cli notify add URL --watch vps`" in done.stderr
+
+
+@pytest.mark.parametrize(("option", "said"), [((), "with --direct"), (("--direct",), "bypass the kill switch")])
+def test_add_says_what_the_kill_switch_does_to_alerts(daemon, option, said):
+    daemon.answers["notify-add"] = lambda asked: {"changed": True, "webhook": {**WEBHOOK, "direct": asked["direct"]}}
+    assert said in run(daemon, "notify", "add", URL, *option).stderr
 
 
 def test_add_warns_if_it_watches_nobody(daemon):

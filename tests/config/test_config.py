@@ -80,7 +80,9 @@ def test_every_key_takes_effect() -> None:
         remote_devices=False,
         proxy=ProxyUrl(Endpoint("proxy.example", 3128)),
         notify=(
-            Subscription(webhook_url("https://hooks.example.org/topic"), "json", ("nas", "tag:db"), ("laptop",), 300),
+            Subscription(
+                webhook_url("https://hooks.example.org/topic"), "json", ("nas", "tag:db"), ("laptop",), 300, True
+            ),
         ),
         socks_port=1055,
         socks_users=(0, 1000),

@@ -19,9 +19,9 @@ def resolves(node):
 @pytest.mark.long
 def test_the_death_of_the_exit_node_is_reported_wherever_the_webhook_is(world):
     internet = make_internet(world)
-    names = ("exit", "router", "by-name", "by-ipv6", "to-member", "to-subnet")
+    names = ("exit", "router", "by-name", "by-ipv6", "to-member", "to-subnet", "waiting")
     exit_node, router, *senders = nodes = [Node(world.host(name), world.wireguard()) for name in names]
-    by_name, by_ipv6, to_member, to_subnet = senders
+    by_name, by_ipv6, to_member, to_subnet, waiting = senders
     server = world.host("server")
     plug(world, router.host, "192.168.7.1/24")
     plug(world, server, f"{IN_SUBNET}/24")
@@ -35,6 +35,7 @@ def test_the_death_of_the_exit_node_is_reported_wherever_the_webhook_is(world):
     public = Webhook(internet)
     webhooks = {
         by_name: (public, "hooks.test"),
+        waiting: (public, "hooks.test"),
         by_ipv6: (public, WEB_6),
         to_member: (Webhook(router.host), router.address(MESH)),
         to_subnet: (Webhook(server), IN_SUBNET),
@@ -42,12 +43,14 @@ def test_the_death_of_the_exit_node_is_reported_wherever_the_webhook_is(world):
     for sender, (_, host) in webhooks.items():
         wait_for("the exit is known", lambda sender=sender: sender.call("exits")["exits"] != [], 20)
         sender.cli_in_process("exit", "use")
-        target = WEB_4 if sender is by_name else host
+        target = WEB_4 if sender in (by_name, waiting) else host
         wait_for(f"{sender.name} reaches {target}", lambda sender=sender, target=target: sender.pings(target), 20)
-        sender.cli_in_process("notify", "add", url(host, sender.name), "--watch", "exit", "--after", "10s")
+        direct = ["--direct"] if sender in (by_name, by_ipv6) else []
+        sender.cli_in_process("notify", "add", url(host, sender.name), "--watch", "exit", "--after", "10s", *direct)
     wait_for("names are resolved", lambda: resolves(by_name), 5)
 
     exit_node.host.run(["ip", "link", "set", "eth0", "down"])
+    del webhooks[waiting]
     for sender, (webhook, _) in webhooks.items():
         expected = [f"exit in home is offline (seen from {sender.name})"]
         wait_for_value("the alerts", lambda hook=webhook, topic=sender.name: hook.alerts(topic), expected, 60)
@@ -60,6 +63,12 @@ def test_the_death_of_the_exit_node_is_reported_wherever_the_webhook_is(world):
     assert not resolves(by_name)
     assert not by_name.pings(WEB_4)
     assert not by_ipv6.pings(WEB_6)
+
+    # Without --direct, the alert waits for the kill switch to open.
+    wait_for("it is blocked", lambda: "kill switch" in waiting.call("notify-list")["webhooks"][0]["error"], 40)
+    assert public.alerts("waiting") == []
+    waiting.cli_in_process("exit", "off")
+    wait_for("the alert", lambda: public.alerts("waiting"), 90)
 
 
 def addresses(node):

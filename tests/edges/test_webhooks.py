@@ -14,6 +14,7 @@ import pytest
 
 from actors.alerts.edges import client
 from actors.alerts.edges.client import post, reach
+from actors.alerts.edges.connecting import Route
 from smeg import __version__
 from smeg.config.proxy_url import proxy_url
 from smeg.edges.underlay.http_proxy import HttpProxy
@@ -128,7 +129,7 @@ def retry_after(serve, value):
     [
         ("120", 120),
         ("1.5", 1.5),
-        ("9" * 400, 86400),
+        ("9" * 400, float("inf")),
         ("-1", 0),
         ("nan", 0),
         ("", 0),
@@ -136,7 +137,7 @@ def retry_after(serve, value):
     ],
     ids=lambda value: str(value)[:12],
 )
-def test_retry_after_is_read_and_limited(serve, value, seconds):
+def test_retry_after_is_read(serve, value, seconds):
     assert retry_after(serve, value) == seconds
 
 
@@ -181,7 +182,8 @@ def test_a_closed_port_is_named():
     with socket.socket() as unused:
         unused.bind(("127.0.0.1", 0))
         url = webhook_url(f"http://127.0.0.1:{unused.getsockname()[1]}/hush")
-        assert reach(url) == post(url, "text", ALERT) == Attempt(f"cannot connect to {url}: Connection refused")
+        refused = Attempt(f"cannot connect to {url}: Connection refused", has_host_answered=True)
+        assert reach(url) == post(url, "text", ALERT) == refused
 
 
 def test_tls_needs_a_trusted_certificate_for_the_host_and_reaching_sends_no_request(serve, monkeypatch, tmp_path):
@@ -221,8 +223,8 @@ def test_a_post_goes_through_a_proxy_that_serves_its_host(serve):
 
     proxy = serve(tunnel_to_itself)
     webhook = serve(answering(OK))
-    assert post(webhook.url, "text", ALERT, ProxyForLoopback(proxy_url(proxy.host))).has_succeeded
+    assert post(webhook.url, "text", ALERT, Route(ProxyForLoopback(proxy_url(proxy.host)))).has_succeeded
     assert (tunnels, webhook.requests) == ([webhook.host], [])
     assert proxy.requests[-1].body.decode() == TEXT
-    assert post(webhook.url, "text", ALERT, HttpProxy(proxy_url(proxy.host))).has_succeeded
+    assert post(webhook.url, "text", ALERT, Route(HttpProxy(proxy_url(proxy.host)))).has_succeeded
     assert (len(tunnels), len(webhook.requests)) == (1, 1)

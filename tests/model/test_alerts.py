@@ -45,6 +45,15 @@ def test_an_invalid_url_is_refused_and_not_quoted(text):
     assert "hush" not in "".join(traceback.format_exception(refusal.value))
 
 
+def test_a_late_alert_says_when_the_outage_began_and_ended():
+    past = [Change("wiki", "", state, "service", began=0, ended=3600) for state in ("offline", "online")]
+    assert alert_text(Alert("home", "vps", (Change("nas", "", "offline", began=60), *past))).splitlines() == [
+        "nas in home is offline since 1970-01-01 00:01:00 UTC (seen from vps)",
+        "the service wiki in home had no healthy provider from 1970-01-01 00:00:00 UTC to 1970-01-01 01:00:00 UTC "
+        "(seen from vps)",
+    ]
+
+
 def test_each_change_is_one_line_that_names_the_sender():
     changes = (Change("nas", "id1", "offline"), Change("xn--zrich-kva", "id2", "online"))
     alert = Alert("home", "vps", (*changes, Change("wiki", "10.7.191.4", "offline", "service")))
@@ -54,9 +63,9 @@ def test_each_change_is_one_line_that_names_the_sender():
         "the service wiki in home has no healthy provider (seen from vps)",
     ]
     assert json.loads(alert_body(alert, URL, "json"))["events"] == [
-        {"name": "nas", "id": "id1", "state": "offline", "kind": "member"},
-        {"name": "xn--zrich-kva", "id": "id2", "state": "online", "kind": "member"},
-        {"name": "wiki", "id": "10.7.191.4", "state": "offline", "kind": "service"},
+        {"name": "nas", "id": "id1", "state": "offline", "kind": "member", "began": None, "ended": None},
+        {"name": "xn--zrich-kva", "id": "id2", "state": "online", "kind": "member", "began": None, "ended": None},
+        {"name": "wiki", "id": "10.7.191.4", "state": "offline", "kind": "service", "began": None, "ended": None},
     ]
 
 

@@ -169,7 +169,7 @@ class Mesh:
 def settings(node):
     """What the commands of the three features have stored, and whether the watched member is offline and reported."""
     return {
-        "webhooks": node.ask_in_process("notify", "list")["webhooks"],
+        "webhooks": [{"direct": True, **row} for row in node.ask_in_process("notify", "list")["webhooks"]],
         "names": node.call("list-names", mesh=MESH)["names"],
         "exit": (node.host.folder / "state/exit.json").read_text(),
     }

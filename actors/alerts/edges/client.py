@@ -15,11 +15,10 @@ from email.utils import mktime_tz, parsedate_tz
 from functools import partial
 from http import HTTPStatus
 
-from actors.alerts.edges.connecting import connect_to_webhook
+from actors.alerts.edges.connecting import Route, connect_to_webhook
 from smeg import __version__
 from smeg.edges.system.http_messages import HttpRequest, header_value, receive_by, send_by
 from smeg.edges.system.trust_store import ca_bundle
-from smeg.edges.underlay.http_proxy import HttpProxy
 from smeg.errors import LocalError
 from smeg.model.alerts.alert import Alert
 from smeg.model.alerts.formats import CONTENT_TYPES, alert_body
@@ -27,24 +26,24 @@ from smeg.model.alerts.webhook import Attempt, BodyFormat, WebhookUrl
 
 EXCHANGE_SECONDS = 10.0
 """For the TLS handshake, and again for the request with its response."""
-MAX_RETRY_AFTER_SECONDS = 24 * 3600.0
+_DEFAULT_ROUTE = Route()
 _PHRASES = {status.value: status.phrase for status in HTTPStatus}
 
 
-def reach(url: WebhookUrl, proxy: HttpProxy | None = None) -> Attempt:
-    """Connect, with the TLS handshake but without a request. `proxy` is from `proxy_for_programs`."""
+def reach(url: WebhookUrl, route: Route = _DEFAULT_ROUTE) -> Attempt:
+    """Connect, with the TLS handshake but without a request."""
     try:
-        _open(url, proxy).close()
+        _open(url, route).close()
     except (OSError, LocalError) as error:
         return _not_connected(url, error)
     return Attempt()
 
 
-def post(url: WebhookUrl, body_format: BodyFormat, alert: Alert, proxy: HttpProxy | None = None) -> Attempt:
+def post(url: WebhookUrl, body_format: BodyFormat, alert: Alert, route: Route = _DEFAULT_ROUTE) -> Attempt:
     """Any 2xx status is a success."""
     try:
         request = _request(url, CONTENT_TYPES[body_format], alert_body(alert, url, body_format))
-        connection = _open(url, proxy)
+        connection = _open(url, route)
     except (OSError, LocalError) as error:
         return _not_connected(url, error)
 
@@ -54,7 +53,7 @@ def post(url: WebhookUrl, body_format: BodyFormat, alert: Alert, proxy: HttpProx
             send_by(connection, request.data, deadline)
             response = request.read_response(partial(receive_by, connection, deadline))
         except OSError as error:
-            return Attempt(f"no answer from {url.host}: {_reason(error)}")
+            return Attempt(f"no answer from {url.host}: {_reason(error)}", has_host_answered=True)
 
     status = response.status_code
     if status // 100 == 2:
@@ -63,12 +62,12 @@ def post(url: WebhookUrl, body_format: BodyFormat, alert: Alert, proxy: HttpProx
     return Attempt(f"{url.host} answered {described}", status, _retry_after(header_value(response, "Retry-After")))
 
 
-def _open(url: WebhookUrl, proxy: HttpProxy | None) -> socket.socket:
+def _open(url: WebhookUrl, route: Route) -> socket.socket:
     if not url.uses_tls:
-        return connect_to_webhook(url.endpoint, proxy)
+        return connect_to_webhook(url.endpoint, route)
     context = _tls_context()
     # The TLS socket takes over the descriptor, so this closes it only after a failure.
-    with connect_to_webhook(url.endpoint, proxy) as connection:
+    with connect_to_webhook(url.endpoint, route) as connection:
         connection.settimeout(EXCHANGE_SECONDS)
         return context.wrap_socket(connection, server_hostname=url.endpoint.host.removesuffix("."))
 
@@ -96,8 +95,7 @@ def _request(url: WebhookUrl, content_type: str, body: bytes) -> HttpRequest:
 
 def _retry_after(value: str) -> float:
     """The header has seconds or a date (RFC 9110, 10.2.3). 0 if it is empty or malformed."""
-    seconds = float(value) if re.fullmatch(r"\d+(\.\d+)?", value) else _seconds_until(value)
-    return min(seconds, MAX_RETRY_AFTER_SECONDS)
+    return float(value) if re.fullmatch(r"\d+(\.\d+)?", value) else _seconds_until(value)
 
 
 def _seconds_until(date: str) -> float:
@@ -111,7 +109,9 @@ def _seconds_until(date: str) -> float:
 def _not_connected(url: WebhookUrl, error: OSError | LocalError) -> Attempt:
     if isinstance(error, LocalError):
         return Attempt(str(error))
-    return Attempt(f"cannot connect to {url.host}: {_reason(error)}")
+    # A failure of TLS proves nothing, because a captive portal causes one too.
+    is_refused = isinstance(error, ConnectionRefusedError)
+    return Attempt(f"cannot connect to {url.host}: {_reason(error)}", has_host_answered=is_refused)
 
 
 def _reason(error: OSError) -> str:

@@ -16,6 +16,7 @@ from smeg.cli.output import show_fields
 from smeg.cli.parameters import MESH, NODE, Duration, mesh_argument, one_of
 from smeg.cli.program import UNHEALTHY, report, report_error, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.alert_notes import is_direct, kill_switch_note
 from smeg.client.redaction import problem_fields
 from smeg.commands.alerts import (
     NOTIFY_ADD,
@@ -79,6 +80,8 @@ def notify() -> None:
               help="How long a member must be offline, at least 10s. Default: 3m.")  # fmt: skip
 @click.option("--as", "body_format", type=one_of(("text", "json")),
               help="The format. Default: what a known URL needs, else text, or json if that is refused.")  # fmt: skip
+@click.option("--direct", is_flag=True,
+              help="Let alerts bypass the kill switch, to report a failed exit node. Default: they wait.")  # fmt: skip
 @with_settings
 def add(
     settings: CliSettings,
@@ -88,6 +91,7 @@ def add(
     ignore: tuple[str, ...],
     after: int | None,
     body_format: BodyFormat | None,
+    direct: bool,
 ) -> int:
     """Send a test message to the webhook at URL, and then alerts.
 
@@ -105,6 +109,7 @@ def add(
         "ignore": list(ignore),
         "after": after,
         "format": body_format,
+        "direct": direct,
     }
     try:
         result = settings.ask(NOTIFY_ADD(request))
@@ -134,6 +139,7 @@ def _show_added(webhook: WebhookRow) -> None:
     sender = webhook["sender"]["name"]
     report("done", f"{webhook['host']} has accepted a test message")
     _show_webhook(webhook)
+    report("note", kill_switch_note(webhook))
     if not webhook["watched"]:
         report("warning", "no member is watched at the moment")
     elif not webhook["watch"]:
@@ -166,6 +172,7 @@ def _show_webhook(webhook: WebhookRow) -> None:
         "mesh": webhook["mesh"]["name"],
         "webhook": f"{webhook['host']} ({webhook['format']}{origin})",
         "after": f"{short_duration(webhook['after'])} offline",
+        "kill switch": "bypassed" if is_direct(webhook) else "",
         "only": ", ".join(webhook["watch"]),
         "ignored": ", ".join(webhook["ignore"]),
         "watched": _names(webhook["watched"]) or "nobody",

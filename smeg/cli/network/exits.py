@@ -13,10 +13,12 @@ from smeg.cli.output import TERMINAL_STATE_NAMES, exceptions_text, local_time, s
 from smeg.cli.parameters import FILE, NODE, Duration
 from smeg.cli.program import UNHEALTHY, report, report_error, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
+from smeg.client.alert_notes import kill_switch_note
 from smeg.client.exits import EXIT_CHECK_SECONDS, UsedExits, advertise_exit, pause_exit, use_exit
+from smeg.commands.alerts import NOTIFY_LIST
 from smeg.commands.argument_limits import LONGEST_PAUSE
 from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, Advertiser, ExitList
-from smeg.errors import LocalError, Problem
+from smeg.errors import LocalError, Problem, SmegError
 from smeg.util.notation import duration_text
 
 _UNDO_USE = "smeg-cli exit off"
@@ -94,11 +96,11 @@ def use(
     and the setting stays.
     """
     result = use_exit(settings.ask, node, or_direct, local_names, settings.timeout_or(EXIT_CHECK_SECONDS), exceptions)
-    settings.show({**result, "undo": _UNDO_USE}, lambda _: _show_used(result))
+    settings.show({**result, "undo": _UNDO_USE}, lambda _: _show_used(settings, result))
     return UNHEALTHY if result["works"] is False else 0
 
 
-def _show_used(result: UsedExits) -> None:
+def _show_used(settings: CliSettings, result: UsedExits) -> None:
     names = " and ".join(result["exits"])
     if result["problem"] is None:
         report("done", f"traffic to the internet goes through {names}")
@@ -110,6 +112,8 @@ def _show_used(result: UsedExits) -> None:
         report_with_hint("warning", note)
     if result["or_direct"]:
         report("note", "the kill switch is off: while no exit node is reachable, traffic leaves directly")
+    else:
+        _show_alerts(settings)
     if result["local_names"]:
         report("note", "queries to the LAN's DNS server bypass the exit node, so that server sees them")
     if removed := result["removed_exceptions"]:
@@ -119,6 +123,17 @@ def _show_used(result: UsedExits) -> None:
         resolver = "a local resolver, such as systemd-resolved, still asks through the exit node"
         report("note", f"{resolver}, so names fail while that is down")
     report("hint", f"to undo this, run `{_UNDO_USE}`")
+
+
+def _show_alerts(settings: CliSettings) -> None:
+    try:
+        webhooks = settings.ask(NOTIFY_LIST({}))["webhooks"]
+    except SmegError as error:
+        # The exit node is set all the same, so the command has not failed.
+        report("warning", f"cannot tell whether alerts bypass the kill switch: {error.problem.message}")
+        return
+    for note in sorted(set(map(kill_switch_note, webhooks))):
+        report("note", note)
 
 
 def _show_exceptions(exceptions: list[str]) -> None:

@@ -16,7 +16,7 @@ from smeg.documents.keys import NodeKey
 from smeg.edges.disk import loader
 from smeg.edges.disk.state_files import ALERTS, MESHES
 from smeg.model.alerts.formats import formats_to_try
-from smeg.model.alerts.subscription import SavedAlerts, Subscription
+from smeg.model.alerts.subscription import Outage, SavedAlerts, Subscription
 from smeg.model.alerts.webhook import BodyFormat, webhook_url
 from smeg.model.storage.damage import Damage
 
@@ -27,6 +27,8 @@ class _Webhook(Struct):
     watch: tuple[str, ...]
     ignore: tuple[str, ...]
     after: Annotated[int, Meta(ge=SHORTEST_ALERT_DELAY, le=LONGEST_ALERT_DELAY)]
+    direct: bool = True
+    """A file without it is from a release whose alerts always bypassed the kill switch."""
 
 
 class _Contents(Struct):
@@ -37,6 +39,8 @@ class _Contents(Struct):
     reported: list[NodeKey]
     reported_to: str
     reported_services: list[str] = []
+    owed_members: list[tuple[NodeKey, Outage]] = []
+    owed_services: dict[str, Outage] = {}
 
 
 class AlertsFiles:
@@ -61,9 +65,14 @@ def _encode(saved: SavedAlerts) -> bytes:
     added = saved.added
     if added is not None:
         body_format = formats_to_try(added.url, added.format)[0]
-        webhook = _Webhook(added.url.secret, body_format, added.watch, added.ignore, added.after)
+        webhook = _Webhook(added.url.secret, body_format, added.watch, added.ignore, added.after, added.direct)
     services = sorted(saved.reported_services)
     contents = _Contents(webhook, dict(saved.bindings), sorted(saved.reported), saved.reported_to, services)
+    for subject, outage in saved.owed.items():
+        if isinstance(subject, str):
+            contents.owed_services[subject] = outage
+        else:
+            contents.owed_members.append((subject, outage))
     return msgspec.json.encode(contents) + b"\n"
 
 
@@ -74,7 +83,8 @@ def _parse(data: bytes) -> SavedAlerts:
         raise ValueError("it does not have the settings of `notify`") from None
     added = _subscription(contents.webhook) if contents.webhook is not None else None
     services = frozenset(contents.reported_services)
-    return SavedAlerts(added, contents.bindings, frozenset(contents.reported), contents.reported_to, services)
+    owed: dict[NodeKey | str, Outage] = dict([*contents.owed_members, *contents.owed_services.items()])
+    return SavedAlerts(added, contents.bindings, frozenset(contents.reported), contents.reported_to, services, owed)
 
 
 def _subscription(webhook: _Webhook) -> Subscription:
@@ -82,4 +92,4 @@ def _subscription(webhook: _Webhook) -> Subscription:
         url = webhook_url(webhook.url)
     except ValueError as error:
         raise ValueError(f"its URL {error}") from None
-    return Subscription(url, webhook.format, webhook.watch, webhook.ignore, webhook.after)
+    return Subscription(url, webhook.format, webhook.watch, webhook.ignore, webhook.after, webhook.direct)

@@ -154,7 +154,7 @@ MESH_FILES = (
     STAGED_KEY := _key("*.key.next", Policy.CACHE, "A new key, until `mesh.json` names it.", DEFAULT_REMEDY),
     ALERTS := StateFile(
         "notify.json", Format.JSON, Policy.SETTING,
-        "The webhook from `notify add`, and the members that were reported as offline.", remedy="alerts"),
+        "The webhook from `notify add`, and the outages that were reported or are still owed.", remedy="alerts"),
     ENDPOINTS := StateFile("endpoints", Format.TEXT, Policy.CACHE, "The endpoints that have worked.", in_backup=False),
     BACKED_UP := StateFile("backed-up", Format.MARKER, Policy.CACHE, "The keys are in a backup.",
                            never_follows_links=True, in_backup=False),

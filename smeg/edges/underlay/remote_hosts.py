@@ -8,8 +8,9 @@ from __future__ import annotations
 import errno
 import os
 import socket
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from ipaddress import IPv6Address, ip_address
 from queue import Empty, SimpleQueue
 from threading import BoundedSemaphore, Thread
@@ -28,6 +29,9 @@ MAX_RESOLVING = 8
 """Concurrent lookups. If the resolver hangs, each lookup keeps its thread until getaddrinfo returns."""
 _ANY_PORT = 9
 """For lookups in which only the addresses matter."""
+
+_Fallback = Callable[[str], tuple[str, ...]]
+"""Resolves a name for which no DNS server has responded."""
 
 _lookup_slots = BoundedSemaphore(MAX_RESOLVING)
 
@@ -51,20 +55,30 @@ def resolve(host: str, port: int, timeout: float = RESOLVE_SECONDS) -> tuple[End
     """
     if not 0 < port < 0x10000:
         raise LocalError("bad-endpoint", f"{port} is not a UDP port, for {host!r}", "ports go from 1 to 65535")
+    addresses = _resolve(host, timeout, fallback=partial(_resolve_directly, bypass_cache=False))
+    return tuple(Endpoint(address, port) for address in addresses)
+
+
+def resolve_without_bypass(host: str) -> tuple[str, ...]:
+    """The addresses of `resolve`, but no query bypasses an exit node after a timeout. Raises `LocalError`."""
+    return _resolve(host, RESOLVE_SECONDS, fallback=lambda _: ())
+
+
+def _resolve(host: str, timeout: float, fallback: _Fallback) -> tuple[str, ...]:
     with suppress(ValueError):
-        return (Endpoint(_canonical(host.removeprefix("[").removesuffix("]")), port),)
+        return (_canonical(host.removeprefix("[").removesuffix("]")),)
 
     if not _lookup_slots.acquire(blocking=False):
         raise NoAnswerError(host, f"{MAX_RESOLVING} other names are already being looked up")
     results: SimpleQueue[tuple[str, ...] | LocalError] = SimpleQueue()
-    Thread(target=_look_up, args=(host, results), name=f"resolve {host}", daemon=True).start()
+    Thread(target=_look_up, args=(host, fallback, results), name=f"resolve {host}", daemon=True).start()
     try:
         result = results.get(timeout=timeout)
     except Empty:
         raise NoAnswerError(host, f"no answer within {timeout:g} s") from None
     if isinstance(result, LocalError):
         raise result
-    return tuple(Endpoint(address, port) for address in result)
+    return result
 
 
 def _canonical(text: str) -> str:
@@ -75,7 +89,7 @@ def _canonical(text: str) -> str:
     return str(address)
 
 
-def _look_up(host: str, results: SimpleQueue[tuple[str, ...] | LocalError]) -> None:
+def _look_up(host: str, fallback: _Fallback, results: SimpleQueue[tuple[str, ...] | LocalError]) -> None:
     """Runs in a thread. Puts the addresses or an error into `results`, and frees the slot that `resolve` has taken."""
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)
@@ -85,7 +99,7 @@ def _look_up(host: str, results: SimpleQueue[tuple[str, ...] | LocalError]) -> N
         # No server has responded, perhaps because queries are routed to an exit node that is down.
         is_timeout = error.errno == socket.EAI_AGAIN
         kind = NoAnswerError if is_timeout else UnresolvableError
-        direct = _resolve_directly(host, bypass_cache=False) if is_timeout else ()
+        direct = fallback(host) if is_timeout else ()
         results.put(direct or kind(host, error.strerror or "not a host name"))
     except (OSError, UnicodeError) as error:
         results.put(UnresolvableError(host, getattr(error, "strerror", None) or "not a host name"))

@@ -12,7 +12,9 @@ from typing import Literal
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
+from smeg.problems.clock_check import utc_time
 from smeg.util.dns_labels import label, readable
+from smeg.util.replacing import replace
 
 MAX_TEXT_BYTES = 1900
 """Without the last line, which counts the omitted changes. Discord allows 2,000 characters, and ntfy 4,095 bytes."""
@@ -27,6 +29,10 @@ _SENTENCES: dict[tuple[Kind, State], str] = {
     ("service", "offline"): "the service {name} in {mesh} has no healthy provider",
     ("service", "online"): "the service {name} in {mesh} has a healthy provider again",
 }
+_PAST_SENTENCES: dict[Kind, str] = {
+    "member": "{name} in {mesh} was offline",
+    "service": "the service {name} in {mesh} had no healthy provider",
+}
 
 
 class Change(Struct, frozen=True):
@@ -36,6 +42,10 @@ class Change(Struct, frozen=True):
     id: str
     state: State
     kind: Kind = "member"
+    began: int | None = None
+    """Only in a late alert: the outage's start, in Unix time."""
+    ended: int | None = None
+    """Only for an outage that is over. The alert then has both its changes, `offline` and `online`."""
 
 
 class Alert(Struct, frozen=True):
@@ -53,15 +63,30 @@ def alert_text(alert: Alert) -> str:
     sender = readable(_as_label(alert.sender))
     lines = [f"Test: {sender} will report here when a member of {mesh} goes offline."] if alert.is_test else []
     for change in alert.changes:
-        name = readable(_as_label(change.name))
-        sentence = _SENTENCES[change.kind, change.state].format(name=name, mesh=mesh)
-        lines.append(f"{sentence} (seen from {sender})")
+        is_told_by_its_outage = change.state == "online" and change.ended is not None
+        if not is_told_by_its_outage:
+            lines.append(f"{_sentence(change, mesh)} (seen from {sender})")
     return "\n".join(_shortened(lines))
 
 
 def alert_fields(alert: Alert) -> dict[str, object]:
-    events = [Change(_as_label(change.name), change.id, change.state, change.kind) for change in alert.changes]
+    events = [replace(change, name=_as_label(change.name)) for change in alert.changes]
     return {"mesh": _as_label(alert.mesh), "sender": _as_label(alert.sender), "events": events}
+
+
+def _sentence(change: Change, mesh: str) -> str:
+    name = readable(_as_label(change.name))
+    sentence = _SENTENCES[change.kind, change.state].format(name=name, mesh=mesh)
+    if change.began is None:
+        return sentence
+    if change.ended is None:
+        return f"{sentence} since {_time_text(change.began)}"
+    past = _PAST_SENTENCES[change.kind].format(name=name, mesh=mesh)
+    return f"{past} from {_time_text(change.began)} to {_time_text(change.ended)}"
+
+
+def _time_text(seconds: int) -> str:
+    return f"{utc_time(seconds):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def _shortened(lines: Sequence[str]) -> Sequence[str]:

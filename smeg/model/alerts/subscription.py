@@ -25,11 +25,20 @@ class Subscription(Struct, frozen=True):
     """Selectors. Without any, all permanent members are watched."""
     ignore: tuple[str, ...] = ()
     after: int = DEFAULT_DELAY
+    direct: bool = False
+    """Whether alerts bypass the kill switch."""
 
     @property
     def names(self) -> list[str]:
         """The selectors that are not tags."""
         return [each for each in (*self.watch, *self.ignore) if not each.startswith(TAG_PREFIX)]
+
+
+class Outage(Struct, frozen=True):
+    """When the sender first missed a member or a service, and when that was back for good. In Unix time."""
+
+    began: int
+    ended: int | None = None
 
 
 class SavedAlerts(Struct, frozen=True):
@@ -45,6 +54,8 @@ class SavedAlerts(Struct, frozen=True):
     """A hash of the URL that knows of `reported` and `reported_services`."""
     reported_services: frozenset[str] = frozenset()
     """The names of the services that were reported to have no provider, and not yet as back."""
+    owed: Mapping[NodeKey | str, Outage] = {}
+    """The latest outage of each member or service that became due, until a webhook takes it."""
 
 
 def selector(text: str) -> str:

@@ -90,12 +90,19 @@ class Attempt(Struct, frozen=True):
     """The HTTP status; 0 if there was no request or no answer."""
     retry_after: float = 0.0
     """The seconds that the server asks to wait."""
+    has_host_answered: bool = False
+    """For a failure without a status: whether the host has accepted or refused the connection."""
     accepted_format: BodyFormat | None = None
     """Set by `deliver` after a successful post."""
 
     @property
     def has_succeeded(self) -> bool:
         return not self.error
+
+    @property
+    def proves_online(self) -> bool:
+        """Whether this node has heard the webhook's host."""
+        return self.has_succeeded or bool(self.status) or self.has_host_answered
 
     @property
     def may_need_other_format(self) -> bool:
