@@ -39,6 +39,14 @@ def test_add_says_what_the_kill_switch_does_to_alerts(daemon, option, said):
     assert said in run(daemon, "notify", "add", URL, *option).stderr
 
 
+def test_add_names_the_other_format_only_if_text_was_a_guess(daemon):
+    daemon.answers["notify-add"] = {"changed": True, "webhook": {**WEBHOOK, "format": "text"}}
+    unknown = "https://example.org/hook"
+    assert "`--as json`" in run(daemon, "notify", "add", unknown).stderr
+    assert "--as" not in run(daemon, "notify", "add", unknown, "--as", "text").stderr
+    assert "--as" not in run(daemon, "notify", "add", URL).stderr
+
+
 def test_add_warns_if_it_watches_nobody(daemon):
     daemon.answers["notify-add"] = {"changed": True, "webhook": {**WEBHOOK, "watched": []}}
     assert "warning: no member is watched" in run(daemon, "notify", "add", URL).stderr

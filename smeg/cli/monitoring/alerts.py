@@ -32,6 +32,8 @@ from smeg.commands.alerts import (
 )
 from smeg.commands.argument_limits import LONGEST_ALERT_DELAY, SHORTEST_ALERT_DELAY
 from smeg.errors import LocalError, SmegError
+from smeg.model.alerts.formats import receiver_of
+from smeg.model.alerts.webhook import webhook_url
 from smeg.util.notation import abridged, short_duration
 from smeg.util.text_decoding import decode
 
@@ -120,7 +122,7 @@ def add(
             settings.write({"error": problem_fields(error.problem)})
         report_error(error.problem)
         return UNHEALTHY
-    settings.show(result, lambda _: _show_added(result["webhook"]))
+    settings.show(result, lambda _: _show_added(result["webhook"], request))
     return 0
 
 
@@ -135,11 +137,14 @@ def _read_url() -> str:
     return words[0]
 
 
-def _show_added(webhook: WebhookRow) -> None:
+def _show_added(webhook: WebhookRow, request: AddWebhookRequest) -> None:
     sender = webhook["sender"]["name"]
     report("done", f"{webhook['host']} has accepted a test message")
     _show_webhook(webhook)
     report("note", kill_switch_note(webhook))
+    is_guess = not request["format"] and receiver_of(webhook_url(request["url"])) is None
+    if is_guess and webhook["format"] == "text":
+        report("hint", "some webhooks accept text and drop it: if no message shows up, repeat this with `--as json`")
     if not webhook["watched"]:
         report("warning", "no member is watched at the moment")
     elif not webhook["watch"]:
