@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -43,6 +44,11 @@ class CliSettings:
         if self.json:
             return "json"
         return self.format if self.format in MACHINE_FORMATS else None
+
+    @property
+    def can_ask(self) -> bool:
+        """Whether a user at a terminal can answer a question."""
+        return sys.stdin.isatty() and sys.stderr.isatty() and self.machine_format is None
 
     @property
     def control_socket(self) -> Path:

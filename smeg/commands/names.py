@@ -131,7 +131,7 @@ class ChangedServiceAddress(Changed):
     ports: list[str]
     warnings: list[str]
     """Reasons why the service may not fail over as intended."""
-    changes: NotRequired[list[str]]
+    changes: list[str]
     """What `replace` has changed in an existing service."""
 
 

@@ -9,10 +9,10 @@ from smeg.errors import LocalError
 from smeg.model.settings.reaches import MAX_ITEMS
 from tests.access.company import Company
 from tests.mesh.admins_world import MESH, AdminsWorld
+from tests.mesh.worlds import run_1_9
 
 pytestmark = pytest.mark.slow
 
-GOSSIP_OF_1_9 = 12
 GRANT = "grant", "--owner", "priya", "--reach"
 REVOKE = "revoke", "--owner", "priya", "--reach"
 
@@ -49,12 +49,6 @@ def codes(answer):
 
 def _has_caveat(host, source, destination):
     return "1.9.0" in host.cli("why", source, destination, "--port", "80").output
-
-
-def run_1_9(host):
-    host.kill()
-    host.start(protocol=GOSSIP_OF_1_9)
-    host.world.run(20)
 
 
 @pytest.mark.also_quick

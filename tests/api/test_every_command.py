@@ -72,6 +72,7 @@ ELSEWHERE = {
     "rules show --lost": "the answer has both",
     "export --static": "an operation of its own",
     **dict.fromkeys(("name add --served-by", "name add --port", "name add --check"), "an operation of its own"),
+    **dict.fromkeys(("name add --failback", "name add --balance"), "an operation of its own"),
     "invite --code": "an operation of its own",
 }
 """Options that no operation has, and why."""

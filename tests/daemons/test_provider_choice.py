@@ -8,7 +8,7 @@ import pytest
 
 from tests.daemons.host_resolvers import sh
 from tests.daemons.phones import Phone
-from tests.daemons.test_service_addresses import (
+from tests.daemons.providers import (
     HTTP,
     PYTHON,
     TALKER,

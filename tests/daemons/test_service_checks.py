@@ -7,7 +7,7 @@ import pytest
 
 from tests.daemons.host_resolvers import sh
 from tests.daemons.lans import plug
-from tests.daemons.test_service_addresses import (
+from tests.daemons.providers import (
     DOCKER,
     DOCKER_PROXY,
     HTTP,

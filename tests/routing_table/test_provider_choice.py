@@ -6,7 +6,7 @@ import pytest
 
 from smeg.model.settings.service_addresses import Selection
 from smeg.util.replacing import replace
-from tests.routing_table.test_provided_services import REFUSED, World
+from tests.routing_table.service_world import REFUSED, World
 
 either_order = pytest.mark.parametrize("order", [("web", "spare"), ("spare", "web")])
 

@@ -18,7 +18,6 @@ import click
 
 from smeg.cli import output
 from smeg.cli.access.rules_preview import (
-    can_ask,
     check_rules,
     confirm_risks,
     offer_rollback,
@@ -169,7 +168,7 @@ def _confirmed(
     """Ask what --yes would skip. Returns the request, as a trial if the user wants one. Raises if the user declines."""
     confirm_risks(result, is_interactive)
     warn_of_lockout(result)
-    may_ask = is_interactive and can_ask(settings)
+    may_ask = is_interactive and settings.can_ask
 
     # Even with --json, a user at a terminal is saved from a lockout.
     is_at_terminal = is_interactive and sys.stderr.isatty()
@@ -280,7 +279,7 @@ def undo(settings: CliSettings, mesh: str, yes: bool = False) -> int:
     except LocalError as error:
         if error.problem.code != "no-trial":
             raise
-        if yes or can_ask(settings):
+        if yes or settings.can_ask:
             return _apply_previous(settings, mesh, yes)
         message = f"{error.problem.message}, so undoing them needs a confirmation"
         raise LocalError("no-trial", message, "to apply the previous rules, add --yes") from None

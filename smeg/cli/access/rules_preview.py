@@ -87,10 +87,6 @@ def warn_of_unable_members(result: CheckedRules) -> None:
         report("warning", f"{row['name']} cannot enforce rules{effect}: {row['problem']}")
 
 
-def can_ask(settings: CliSettings) -> bool:
-    return sys.stdin.isatty() and sys.stderr.isatty() and settings.machine_format is None
-
-
 def warn_of_lockout(result: CheckedRules) -> None:
     if result["ends_connection"]:
         report("warning", "these rules end your ssh session: no rule allows its connection to this machine")

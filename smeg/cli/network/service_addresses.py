@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 
-from smeg.cli.access.rules_preview import can_ask
 from smeg.cli.network.dns_wait import await_record
 from smeg.cli.output import confirm
 from smeg.cli.program import UNHEALTHY, report
@@ -36,7 +35,7 @@ def add_service_address(settings: CliSettings, request: AddServiceAddressRequest
 
 def confirm_end_of_service(settings: CliSettings, mesh: str, name: str) -> None:
     """At a terminal, ask before a plain record replaces the service `name`. Raises `click.Abort`."""
-    if not can_ask(settings):
+    if not settings.can_ask:
         return
     given = name.strip().lower().removesuffix(".")
     for row in settings.ask(LIST_NAMES({"mesh": mesh}))["names"]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from base64 import b64encode
 from hashlib import blake2b
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address
 
 import pytest
 
@@ -15,43 +15,16 @@ from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import LAST_MAPPED_OCTET, Share, allocate_mapped_subnets
 from smeg.model.settings.dns_records import SubnetHost
 from smeg.util.replacing import replace
+from tests.mesh.admin.services import LAN, UNCHECKED, facts, offering, remove, serve
 from tests.mesh.admins_world import MESH, AdminsWorld, Member
 from tests.mesh.worlds import refusal
 
-UNCHECKED = ["53/udp"]
-"""Ports without a health check, so that a provider offers the address at once."""
-LAN = IPv4Network("192.168.1.0/24")
 SITE_AT_191 = next(
     site
     for site in map("site{}".format, range(1000))
     if allocate_mapped_subnets([Share(LAN, site)], {})[0].mapped_subnet == LAST_MAPPED_OCTET
 )
 """A site whose first choice of a mapped subnet is that of the services."""
-
-
-def facts(host: Member) -> MeshFacts:
-    return host.dashboard.find(MESH).facts
-
-
-def serve(admin: Member, name: str, *providers: str, **more):
-    result = admin.do("add-service-address", name=name, providers=list(providers), **{"ports": ["8080"], **more})
-    admin.world.run(3.0)
-    return result
-
-
-def remove(admin: Member, name: str):
-    result = admin.do("remove-name", name=name)
-    admin.world.run(3.0)
-    return result
-
-
-def offering(viewer: Member) -> dict[str, set[str]]:
-    """By site, the members whose offers count."""
-    found: dict[str, set[str]] = {}
-    for node, shares in facts(viewer).shares.items():
-        for share in shares:
-            found.setdefault(share.site, set()).add(facts(viewer).members[node].record.name)
-    return found
 
 
 def notes(host: Member, code: str) -> list[str]:

@@ -5,10 +5,9 @@ import pytest
 from actors.mesh.admin import service_definitions
 from smeg.model.settings import service_addresses
 from smeg.model.settings.service_addresses import Selection
-from tests.access.test_reach_setting import run_1_9
-from tests.mesh.admin.test_service_addresses import facts, serve
+from tests.mesh.admin.services import facts, serve
 from tests.mesh.admins_world import AdminsWorld
-from tests.mesh.worlds import refusal
+from tests.mesh.worlds import refusal, run_1_9
 
 PRIMARY = "http://:8008/primary"
 

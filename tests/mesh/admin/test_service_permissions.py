@@ -16,10 +16,9 @@ from smeg.model.routes.shares import MAX_SHARES, Share
 from smeg.model.service_permissions import share_of
 from smeg.model.settings.service_addresses import MAX_PROVIDERS
 from smeg.util.replacing import replace
-from tests.access.test_reach_setting import run_1_9
-from tests.mesh.admin.test_service_addresses import LAN, UNCHECKED, facts, offering, remove, serve
+from tests.mesh.admin.services import LAN, UNCHECKED, facts, offering, remove, serve
 from tests.mesh.admins_world import MESH, AdminsWorld, Member
-from tests.mesh.worlds import refusal
+from tests.mesh.worlds import refusal, run_1_9
 
 
 def certified(viewer: Member, host: Member) -> tuple:
