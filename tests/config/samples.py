@@ -53,7 +53,8 @@ preDown: "/bin/true 'two words'"
 postDown: [/bin/true]
 hookTimeout: 3
 metricsListen: "[::1]:9478"
-notify: {url: "https://hooks.example.org/topic", as: json, watch: [nas, "tag:db"], ignore: laptop, after: 5m, direct: true}
+notify: {url: "https://hooks.example.org/topic", as: json, watch: [nas, "tag:db"], ignore: laptop, after: 5m,
+  direct: true}
 logLevel: debug
 logFormat: json
 """

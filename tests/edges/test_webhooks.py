@@ -12,7 +12,7 @@ from threading import Event, Thread
 
 import pytest
 
-from actors.alerts.edges import client
+from actors.alerts.edges import client, connecting
 from actors.alerts.edges.client import post, reach
 from actors.alerts.edges.connecting import Route
 from smeg import __version__
@@ -63,6 +63,11 @@ def serve():
 
     with ExitStack() as stack:
         yield start
+
+
+class ProxyForLoopback(HttpProxy, frozen=True):
+    def serves(self, host):
+        return True
 
 
 def answering(response):
@@ -208,6 +213,15 @@ def test_tls_needs_a_trusted_certificate_for_the_host_and_reaching_sends_no_requ
         assert bad.requests == []
 
 
+@pytest.mark.parametrize("is_direct", [False, True])
+def test_only_a_direct_webhook_passes_the_kill_switch_to_a_proxy(serve, monkeypatch, is_direct):
+    monkeypatch.setattr(connecting, "is_kill_switch_blocking", lambda: True)
+    proxy = serve(answering(OK))
+    attempt = reach(serve(answering(OK)).url, Route(ProxyForLoopback(proxy_url(proxy.host)), is_direct))
+    assert (attempt.has_succeeded, bool(proxy.requests)) == (is_direct, is_direct)
+    assert ("kill switch" in attempt.error) != is_direct
+
+
 def test_a_post_goes_through_a_proxy_that_serves_its_host(serve):
     tunnels = []
 
@@ -216,10 +230,6 @@ def test_a_post_goes_through_a_proxy_that_serves_its_host(serve):
         if request.command == "CONNECT":
             tunnels.append(request.path)
             request.handle_one_request()
-
-    class ProxyForLoopback(HttpProxy, frozen=True):
-        def serves(self, host):
-            return True
 
     proxy = serve(tunnel_to_itself)
     webhook = serve(answering(OK))
