@@ -148,14 +148,18 @@ class Town:
         self._put_nginx_in_container(self.web2)
         self.nodes = [self.hub, *self.providers, self.laptop, self.old]
         self._release_10 = launcher(programs.install(10, folder))
-        self.start_daemons()
+        # Only an admin with 1.9.0 can add a service while a member has that version.
+        self.start_daemons(self.hub)
         form_mesh(self.nodes, "home")
-        self.user.run("smeg-cli up --userspace -", input=self.hub.call("invite", mesh="home")["token"])
-        self.phone.scan(self.hub, "home")
         for each in self.providers:
             each.start_nginx()
             each.start_dnsmasq()
         self.address = add_service(self.hub, "home", *self.providers)
+        self.hub.stop()
+        self.hub.start()
+        self.wait_until_healthy()
+        self.user.run("smeg-cli up --userspace -", input=self.hub.call("invite", mesh="home")["token"])
+        self.phone.scan(self.hub, "home")
         self.hub.cli_in_process("rules", "apply", "-", "--yes", input=RULES)
         for each in self.providers:
             wait_for("the ACL is in force", lambda each=each: "chain towards" in ruleset(each), 30)
@@ -169,8 +173,9 @@ class Town:
         sh(provider.host, DOCKER)
         provider.host.start([*PYTHON, DOCKER_PROXY])
 
-    def start_daemons(self):
-        all_at_once(lambda node=node: node.start(*self._release_10 if node is self.old else ()) for node in self.nodes)
+    def start_daemons(self, *also_old):
+        old = (self.old, *also_old)
+        all_at_once(lambda node=node: node.start(*self._release_10 if node in old else ()) for node in self.nodes)
 
     def _start_callers(self):
         callers = {}
