@@ -14,6 +14,7 @@ from tests.helpers.loopback import Daemon
 from tests.helpers.nodes import wait_for
 
 KEY = b64encode(b"k" * 32).decode()
+_NEED_ARGUMENTS = ("why", "evicted", "rules-check", "rules-preview", "identify", "guest-routes")
 
 
 class _AcceptingHandler(BaseHTTPRequestHandler):
@@ -66,6 +67,10 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     token = next(each["id"] for each in tokens if each["state"] == "valid")
     yield "publish-code", {"token": token, "box": "Ym94"}
     yield "cancel-token", {"token": token}
+    admin.ask("invite", mesh="home", owner="priya", tags=["guest"])
+    yield "grant-reach", {"owner": "priya", "reach": ["two:ssh", "two:80"]}
+    yield "revoke-reach", {"owner": "priya", "reach": ["two:80"]}
+    yield "end-reach", {"owner": "priya"}
     for end in ("rules-undo", "rules-confirm"):
         yield "rules-apply", {"text": "allow: [{from: two}]", "trial": 600, "replace": True}
         yield "rules-preview", {"change": "undo"}
@@ -73,11 +78,8 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield "admin-add", {"node": "two"}
     with _webhook() as url:
         yield "notify-add", {"url": url, "watch": ["two"], "ignore": ["tag:laptop"]}
-    yield from (
-        (each.name, {})
-        for each in COMMANDS
-        if each.effect == "read" and each.name not in ("why", "evicted", "rules-check", "rules-preview", "identify")
-    )
+    yield from ((each.name, {}) for each in COMMANDS if each.effect == "read" and each.name not in _NEED_ARGUMENTS)
+    yield "guest-routes", {"owners": [], "destinations": ["two"]}
     yield "why", {"destination": "two"}
     yield "why", {"destination": "two", "port": "ssh"}
     yield "rules-check", {"text": "allow: [{from: two}]"}

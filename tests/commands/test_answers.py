@@ -32,7 +32,8 @@ def check(daemon: Daemon, name: str, arguments: Mapping[str, Any]) -> Command[An
     # The conversion refuses a missing or wrong field, and drops one that is not declared.
     assert msgspec.convert(answer, command.answer) == answer, name
     assert command.effect == "read" or answer["changed"], name
-    if command.effect == "update":
+    # `end-reach` signs each time, because another admin may be adding to that reach.
+    if command.effect == "update" and name != "end-reach":
         try:
             outcome = call(daemon.socket, name, arguments, 60.0)["changed"]
         except LocalError as error:

@@ -23,6 +23,8 @@ def test_a_phone_finds_mesh_names_and_public_names_whoever_has_added_it():
         sh(server.host, f"ip address add {PUBLIC}/32 dev eth0")
         for router in (home.router, phone.nat.router):
             sh(router, f"ip route add {PUBLIC} via {server.host.address(4)}")
+        # Newer versions of wireguard-go answer from the route's source address, not from the one that was asked.
+        sh(server.host, f"ip route add {phone.nat.router.address(4)} dev eth0 src {PUBLIC}")
         start_public_dns(world, server.host, phone.nat.router)
         own_resolvers(server.host, PUBLIC_DNS)
         all_at_once(node.start for node in (server, laptop))

@@ -59,7 +59,11 @@ MESH = "demo"
 RULES = "allow: [{from: all, ports: 22}]"
 _ARGUMENTS = {"mesh": MESH, "text": RULES, "destination": "phone", "source": "host1", "port": "22"}
 """Enough for most commands that show something."""
-_OWN_ARGUMENTS = {"rules-check": {"port": 22}, "rules-preview": {"port": 22, "change": "remove"}}
+_OWN_ARGUMENTS = {
+    "rules-check": {"port": 22},
+    "rules-preview": {"port": 22, "change": "remove"},
+    "guest-routes": {"owners": [], "destinations": ["host1"]},
+}
 
 
 def odd_bodies(example: bytes) -> Iterator[bytes]:

@@ -11,7 +11,7 @@ from smeg.model.settings.service_addresses import PortRange, ServiceAddress, pac
 
 PORTS = PortRange("udp", 7000, 7010), PortRange("tcp", 53, 53), PortRange("udp", 53, 53)
 CHECK = HealthCheck(path="/healthz")
-WIKI = ServiceAddress("wiki", IPv4Address("10.7.191.9"), (b"a" * 32, b"b" * 32), PORTS, CHECK, (b"b" * 32,))
+WIKI = ServiceAddress("wiki", IPv4Address("10.7.191.9"), (b"a" * 32, b"b" * 32), PORTS, CHECK, since=1_800_000_000)
 ENTRIES = {("wiki", (b"admin", 3)): WIKI}
 
 
