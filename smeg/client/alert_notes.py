@@ -7,12 +7,7 @@ from smeg.commands.alerts import WebhookRow
 
 def kill_switch_note(webhook: WebhookRow) -> str:
     alerts = f"alerts to {webhook['host']}"
-    if is_direct(webhook):
+    if webhook["direct"]:
         return f"{alerts} bypass the kill switch, so the webhook may see this host's own address"
     remedy = "set `direct: true` in the key notify" if webhook["configured"] else "repeat `notify add` with --direct"
     return f"{alerts} wait while an exit node's kill switch blocks them; to let them bypass it, {remedy}"
-
-
-def is_direct(webhook: WebhookRow) -> bool:
-    """A daemon of 1.9.0 lacks the field, and always bypasses the kill switch."""
-    return webhook.get("direct", True)

@@ -56,7 +56,7 @@ class ServiceAddressRow(TypedDict):  # One address that several members serve: `
     ports: list[str]
     check: str
     """The health check, as `--check` takes it: a path, a URL without a host, or `none`. Empty for the default."""
-    selection: NotRequired[Literal["any", "ordered", "failback", "balance"]]
+    selection: Literal["any", "ordered", "failback", "balance"]
     """How users choose among the healthy providers. With `any`, the order of the providers has no effect."""
     providers: list[ProviderRow]
 

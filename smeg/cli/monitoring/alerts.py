@@ -16,7 +16,7 @@ from smeg.cli.output import show_fields
 from smeg.cli.parameters import MESH, NODE, Duration, mesh_argument, one_of
 from smeg.cli.program import UNHEALTHY, report, report_error, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.client.alert_notes import is_direct, kill_switch_note
+from smeg.client.alert_notes import kill_switch_note
 from smeg.client.redaction import problem_fields
 from smeg.commands.alerts import (
     NOTIFY_ADD,
@@ -177,7 +177,7 @@ def _show_webhook(webhook: WebhookRow) -> None:
         "mesh": webhook["mesh"]["name"],
         "webhook": f"{webhook['host']} ({webhook['format']}{origin})",
         "after": f"{short_duration(webhook['after'])} offline",
-        "kill switch": "bypassed" if is_direct(webhook) else "",
+        "kill switch": "bypassed" if webhook["direct"] else "",
         "only": ", ".join(webhook["watch"]),
         "ignored": ", ".join(webhook["ignore"]),
         "watched": _names(webhook["watched"]) or "nobody",

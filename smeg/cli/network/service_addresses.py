@@ -69,12 +69,12 @@ def _show_service(result: ChangedServiceAddress, mesh: str, providers: list[Prov
     noun = "port" if len(result["ports"]) == 1 else "ports"
     ports = f"{noun} {', '.join(result['ports'])}"
     report("done", f"in {mesh}, {result['name']} has the address {result['address']}, with the {ports}")
-    for change in result.get("changes", ()):
+    for change in result["changes"]:
         report("done", change)
     for each in providers:
         if each["state"] == "healthy":
             report("done", f"{each['name']} serves it")
-        elif each.get("last_resort"):
+        elif each["last_resort"]:
             report("warning", f"{each['name']} is only a last resort: {each['reason']}")
         else:
             report("warning", f"{each['name']} does not serve it: {each['reason']}")

@@ -147,7 +147,7 @@ def _show_services(services: Sequence[ServiceAddressRow]) -> None:
     rows = []
     notes = []
     for service in services:
-        option = service["selection"] if service.get("selection") in ("failback", "balance") else ""
+        option = service["selection"] if service["selection"] in ("failback", "balance") else ""
         for provider in service["providers"]:
             is_unchecked = provider["state"] == "daemon-down"
             state = "in use" if provider["used"] and not is_unchecked else provider["state"]
@@ -155,7 +155,7 @@ def _show_services(services: Sequence[ServiceAddressRow]) -> None:
             if provider["reason"]:
                 subject = f"{service['name']} in {service['mesh']}"
                 verb = "might not serve" if is_unchecked else "does not serve"
-                if provider.get("last_resort"):
+                if provider["last_resort"]:
                     verb = "is only a last resort for"
                 notes.append(f"{provider['name']} {verb} {subject}: {provider['reason']}")
     columns = {
