@@ -75,7 +75,9 @@ class Selection:
         services = self._settings.service_addresses
         if not subscription.watch:
             return frozenset(services)
-        members = self.watched(subscription, bindings)
+        # An evicted provider is no longer watched, but its service may now have none.
+        named = {bindings[each] for each in subscription.watch if each in bindings}
+        members = self.watched(subscription, bindings) | named.difference(self._members)
         return frozenset(name for name, service in services.items() if not members.isdisjoint(service.providers))
 
     def unmatched(self, subscription: Subscription, bindings: Mapping[str, NodeKey]) -> list[str]:

@@ -18,6 +18,7 @@ from smeg.model.alerts.formats import formats_to_try
 from smeg.model.alerts.subscription import SavedAlerts, Subscription
 from smeg.model.alerts.webhook import Attempt
 from smeg.problems.daemon import NOTIFY_FAILED, NOTIFY_UNMATCHED
+from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.util.backoff import Backoff
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
@@ -127,7 +128,9 @@ class Sender:
 
     def problems(self) -> Iterator[Problem]:
         if self._error:
-            yield NOTIFY_FAILED.problem(f"alerts cannot be sent: {self._error}")
+            is_blocked = self._no_answer is not None and self._no_answer.is_blocked
+            remedy = "blocked" if is_blocked else DEFAULT_REMEDY
+            yield NOTIFY_FAILED.problem(f"alerts cannot be sent: {self._error}", remedy)
         if self._unmatched:
             yield NOTIFY_UNMATCHED.problem(
                 f"alerts are set up for {', '.join(self._unmatched)}, which no member matches"

@@ -146,6 +146,7 @@ NOTIFY_FAILED = ProblemKind(
     Severity.PROBLEM,
     "The webhook for alerts cannot be reached, or refuses them.",
     "smeg-node keeps trying; if the URL has changed, give the new one to `smeg-cli notify add` or the key notify",
+    blocked="to bypass the kill switch, repeat `smeg-cli notify add` with --direct, or give the key `direct: true`",
 )
 NOTIFY_UNMATCHED = ProblemKind(
     "notify-unmatched",

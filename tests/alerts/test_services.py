@@ -126,3 +126,13 @@ def test_a_file_from_before_services_still_opens(home):
     restart(vps)
     assert vps.codes() == []
     assert vps.watched() == ["web1", "web2"]
+
+
+def test_a_service_stays_watched_when_its_watched_provider_is_evicted(home):
+    vps = home.hosts[0]
+    home.serve("web1")
+    vps.notify(watch=["web1"], after=10)
+    (warning,) = vps.ask("evict", mesh=MESH, node="web1")["warnings"]
+    assert warning["code"] == "stale-name", "its address stays in the mesh, so no subnet is lost"
+    home.run(30)
+    assert heard(home) == [DOWN]

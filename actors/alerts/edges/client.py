@@ -108,7 +108,7 @@ def _seconds_until(date: str) -> float:
 
 def _not_connected(url: WebhookUrl, error: OSError | LocalError) -> Attempt:
     if isinstance(error, LocalError):
-        return Attempt(str(error))
+        return Attempt(str(error), is_blocked=error.problem.code == "blocked")
     # A failure of TLS proves nothing, because a captive portal causes one too.
     is_refused = isinstance(error, ConnectionRefusedError)
     return Attempt(f"cannot connect to {url.host}: {_reason(error)}", has_host_answered=is_refused)

@@ -34,7 +34,7 @@ from smeg.documents.records import Member
 from smeg.documents.restrictions import Restriction
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.errors import LocalError, Problem
-from smeg.model.addressing.ipv4 import parse_mapped, unmapped
+from smeg.model.addressing.ipv4 import mapped, parse_mapped, unmapped
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.permission_rows import grant_as_json
 from smeg.model.settings import restrictions, tags
@@ -157,6 +157,8 @@ def _warnings(context: MeshContext, member: Member, arguments: GrantRequest) -> 
     others = [each for key, each in directory.members.items() if key != member.key]
     if is_revocation:
         yield from restricting.revocation_warnings(others)
+    if not arguments.get("revoke"):
+        yield from _service_warnings(context, name, arguments)
     if arguments.get("lasts"):
         yield from restricting.end_warnings(others)
     if member.key not in directory.members and directory.inventory.nodes[member.key].state.is_departed:
@@ -165,6 +167,15 @@ def _warnings(context: MeshContext, member: Member, arguments: GrantRequest) -> 
     if member.key in directory.past_end and member.certified.expires <= context.wall():
         hint = "if it does not return, let it join again with a new token"
         yield Problem("membership-expired", f"the certificate of {name} has expired, too", hint)
+
+
+def _service_warnings(context: MeshContext, name: str, arguments: GrantRequest) -> Iterator[Problem]:
+    requested = _requested_prefixes(arguments)
+    for network, service in context.facts.service_permissions.holders.items():
+        if mapped(network) in requested:
+            message = f"{service.address} belongs to the service {service.name}, on which a grant has no effect"
+            command = f"smeg-cli name add {context.directory.mesh_name} {service.name} --served-by {name} --replace"
+            yield Problem("bad-argument", message, f"to make {name} its only provider, run `{command}`")
 
 
 def grant_to_device(

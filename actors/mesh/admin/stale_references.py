@@ -77,7 +77,9 @@ class _StaleReferences:
 
     def subnets(self) -> Iterator[Problem]:
         """Warn of the subnets that lose their last router, because their packets then leave unencrypted."""
-        offers = list(_subnet_offers(self._directory.facts))
+        facts = self._directory.facts
+        # A service's address stays routed without a provider.
+        offers = [offer for offer in _subnet_offers(facts) if offer[1] not in facts.service_permissions.holders]
         ending = {subnet for router, subnet in offers if router in self._removed}
         staying = {subnet for router, subnet in offers if router not in self._removed}
         if lost := sorted(map(str, not_within(ending, staying))):

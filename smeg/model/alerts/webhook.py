@@ -92,6 +92,8 @@ class Attempt(Struct, frozen=True):
     """The seconds that the server asks to wait."""
     has_host_answered: bool = False
     """For a failure without a status: whether the host has accepted or refused the connection."""
+    is_blocked: bool = False
+    """Whether the kill switch was in the way."""
     accepted_format: BodyFormat | None = None
     """Set by `deliver` after a successful post."""
 

@@ -181,3 +181,11 @@ def test_whatever_two_admins_do_every_defined_service_is_served(seed: int) -> No
             assert routes.get(mapped(service.network), host.key) in service.providers
             served.add(service.address)
         assert served == {service.address for service in services.values()}
+
+
+def test_a_grant_of_the_address_of_a_service_says_that_it_has_no_effect() -> None:
+    admin, provider, other = AdminsWorld(2, hosts=3, admins=1).hosts
+    serve(admin, "wiki", provider.name, ports=UNCHECKED)
+    address = facts(admin).settings.service_addresses["wiki"].network
+    (warning,) = admin.do("grant", node=other.name, prefixes=[str(address)])["warnings"]
+    assert "`smeg-cli name add demo wiki --served-by host3 --replace`" in warning["hint"]
