@@ -1,0 +1,19 @@
+"""Lists the read-only commands that an admin may send to any member with `ask-peer`, and how asking can end.
+
+An answer has no free text: only codes, ids, addresses and numbers of the asking admin's mesh.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Literal
+
+QUESTIONS = ("member-report", "connections")
+Outcome = Literal["answered", "offline", "too-old", "refused", "unanswered"]
+OUTCOME_OF_ERROR: Mapping[str, Outcome] = {
+    "peer-offline": "offline",
+    "peer-too-old": "too-old",
+    "peer-refused": "refused",
+    "peer-unanswered": "unanswered",
+}
+"""Any other error of `ask-peer` is about the asking machine."""
