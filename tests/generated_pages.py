@@ -56,8 +56,9 @@ def _command_rows(command: click.Command, name: str) -> Iterator[tuple[str, str]
 
 
 def _problems() -> str:
+    columns = ("Code", "Severity", "Scope", "Meaning")
     return "\n".join(
-        _section(subject, ("Code", "Severity", "Meaning"), ((f"`{k.code}`", k.severity, k.meaning) for k in kinds))
+        _section(subject, columns, ((f"`{k.code}`", k.severity, k.scope, k.meaning) for k in kinds))
         for subject, kinds in BY_SUBJECT.items()
     )
 

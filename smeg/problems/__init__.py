@@ -4,7 +4,7 @@ For example, a subnet router loses the link to its subnet:
 
 1. `actors/prober/actor.py` finds no route to the subnet, and reports a `NETWORK_LOST.problem` that says what it has
    seen.
-2. `routes.py` declares `NETWORK_LOST`: its severity, its meaning, and the remedy that becomes the hint.
+2. `routes.py` declares `NETWORK_LOST`: its severity, scope and meaning, and the remedy that becomes the hint.
 3. `catalogue.py` separates problems from notes, puts causes first, and suppresses their consequences. `status`,
    `doctor`, the metrics and the web UI all show that result.
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from smeg.errors import Problem
 from smeg.problems import daemon, exits, guests, host, interfaces, members, names, routes, tunnels
-from smeg.problems.kind import ProblemKind, Severity
+from smeg.problems.kind import ProblemKind, Scope, Severity
 
 _SUBJECTS = {
     "The interface": interfaces,
@@ -26,13 +26,17 @@ BY_SUBJECT = {
 }
 KINDS = {kind.code: kind for kinds in BY_SUBJECT.values() for kind in kinds}
 _RANKS = {code: rank for rank, code in enumerate(KINDS)}
-_UNDECLARED = ProblemKind(code="", severity=Severity.PROBLEM, meaning="", default_remedy="")
+_UNDECLARED = ProblemKind(code="", severity=Severity.PROBLEM, scope=Scope.PRIVATE, meaning="", default_remedy="")
 """The kind of all other codes. An error in the routine work of the daemon can have any code."""
 
 
 def is_problem(code: str) -> bool:
     """Whether a code makes the node unhealthy by itself."""
     return KINDS.get(code, _UNDECLARED).severity is Severity.PROBLEM
+
+
+def scope_of(problem: Problem) -> Scope:
+    return KINDS.get(problem.code, _UNDECLARED).scope
 
 
 def is_explained(kind: ProblemKind, found: Iterable[Problem]) -> bool:

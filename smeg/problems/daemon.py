@@ -4,13 +4,14 @@ severity, a meaning and a default hint. Keyword arguments are alternative hints,
 from __future__ import annotations
 
 from smeg.errors import LocalError
-from smeg.problems.kind import ProblemKind, Severity
+from smeg.problems.kind import ProblemKind, Scope, Severity
 
 DATABASE_DAMAGED_HINT = "check the disk; the keys are intact"
 
 STORE_FAILED = ProblemKind(
     "store-failed",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "A file of the state folder cannot be read or written.",
     "check the disk and its file system",
     full="free some space there",
@@ -25,6 +26,7 @@ STORE_FAILED = ProblemKind(
 STATE_FILE_DAMAGED = ProblemKind(
     "state-file-damaged",
     Severity.PROBLEM,
+    Scope.MESH,
     "A file of the state folder is damaged or missing.",
     "delete it",
     database="smeg-node replaces the database, and gets its contents from other members",
@@ -45,12 +47,14 @@ STATE_FILE_DAMAGED = ProblemKind(
 DATABASE_DAMAGED = ProblemKind(
     "database-damaged",
     Severity.PROBLEM,
+    Scope.MESH,
     "The database was damaged, and has lost some data about the mesh. This is shown for a day.",
     DATABASE_DAMAGED_HINT,
 )
 DOCUMENTS_LOST = ProblemKind(
     "documents-lost",
     Severity.PROBLEM,
+    Scope.MESH,
     "No member has supplied the documents that the database has lost.",
     "start a member that has them. Or restore a backup, and lose all later changes to rules, tags, DNS records, "
     "cancellations and evictions: `sudo smeg-cli down`, `sudo smeg-cli restore --replace FILE`, `sudo smeg-cli up`. "
@@ -61,6 +65,7 @@ DOCUMENTS_LOST = ProblemKind(
 AWAITS_MEMBER = ProblemKind(
     "awaits-member",
     Severity.PROBLEM,
+    Scope.MESH,
     "The node was restored from a backup, and publishes no new record until a member from before that has answered.",
     "start such a member. If it knows only this node's old address, run `smeg-cli up CODE` there, with a code from "
     "`smeg-cli invite {mesh}`. If all are gone for good, remove each on an admin: `smeg-cli forget {mesh} NAME`",
@@ -68,6 +73,7 @@ AWAITS_MEMBER = ProblemKind(
 MESH_DAMAGED = ProblemKind(
     "mesh-damaged",
     Severity.PROBLEM,
+    Scope.PRIVATE,
     "A file of a mesh is damaged or missing, so the mesh is stopped and its interface is removed.",
     "restore mesh.json and the name, or join again; its keys are still there",
     file="the mesh is stopped until you put the file back, restore a backup with `smeg-cli restore --replace FILE`, or "
@@ -77,12 +83,14 @@ MESH_DAMAGED = ProblemKind(
 MESH_FORMAT_TOO_NEW = ProblemKind(
     "mesh-newer",
     Severity.PROBLEM,
+    Scope.PRIVATE,
     "A later version has written the folder of a mesh, and this version cannot read it.",
     "install the newer version again, or use another state folder",
 )
 KEY_FILE_DAMAGED = ProblemKind(
     "key-file-damaged",
     Severity.PROBLEM,
+    Scope.MESH,
     "A key file is damaged or missing. Without the node's own keys, all meshes are stopped.",
     "restore it from a backup",
     node="smeg-node runs with a temporary key and without meshes until you put the file back, or restore a backup with "
@@ -94,18 +102,21 @@ KEY_FILE_DAMAGED = ProblemKind(
 ADMIN_KEY_MISSING = ProblemKind(
     "admin-key-missing",
     Severity.NOTE,
+    Scope.MESH,
     "The key with which this node has created a mesh is no longer in its state folder.",
     "put the file back, or restore a backup; or let another admin run `smeg-cli admin add` for this node",
 )
 RELOAD_FAILED = ProblemKind(
     "reload-failed",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "The configuration has a mistake, so the former settings still apply.",
     "{advice}, then run `smeg-cli reload`; until then the old settings apply",
 )
 CANNOT_LISTEN = ProblemKind(
     "cannot-listen",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "The gossip port cannot be opened.",
     "check address and port",
     address="use an IPv4 or IPv6 address, or * for all",
@@ -113,21 +124,28 @@ CANNOT_LISTEN = ProblemKind(
 ADDRESS_NOT_LOCAL = ProblemKind(
     "address-not-here",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "`gossipAddress` is not an address of the host.",
     "use an address of this machine, or * for all",
 )
 PORT_FORBIDDEN = ProblemKind(
-    "port-forbidden", Severity.PROBLEM, "The daemon's user may not open the gossip port.", "choose a port above 1023"
+    "port-forbidden",
+    Severity.PROBLEM,
+    Scope.MACHINE,
+    "The daemon's user may not open the gossip port.",
+    "choose a port above 1023",
 )
 ACCEPT_FAILED = ProblemKind(
     "accept-failed",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "The kernel has no resources for further gossip connections.",
     "raise the limit on open files; smeg-node keeps trying",
 )
 CONNECTIONS_FULL = ProblemKind(
     "connections-full",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "The daemon has reached its limit of gossip connections, and more nodes want to connect.",
     "add peers to the mesh, so that each has fewer clients",
     files="raise the hard limit of open files for smeg-node to {limit}, and restart it",
@@ -135,15 +153,21 @@ CONNECTIONS_FULL = ProblemKind(
 IDLE_CONNECTIONS = ProblemKind(
     "silent-connections",
     Severity.PROBLEM,
+    Scope.PRIVATE,
     "A host holds many connections to the gossip port without using them.",
     "the oldest are closed, so other hosts can still connect; if you do not know that host, block it",
 )
 METRICS_UNUSABLE = ProblemKind(
-    "metrics-unusable", Severity.PROBLEM, "The port for metrics cannot be opened.", "choose another metricsListen"
+    "metrics-unusable",
+    Severity.PROBLEM,
+    Scope.PRIVATE,
+    "The port for metrics cannot be opened.",
+    "choose another metricsListen",
 )
 NOTIFY_FAILED = ProblemKind(
     "notify-failed",
     Severity.PROBLEM,
+    Scope.PRIVATE,
     "The webhook for alerts cannot be reached, or refuses them.",
     "smeg-node keeps trying; if the URL has changed, give the new one to `smeg-cli notify add` or the key notify",
     blocked="to bypass the kill switch, repeat `smeg-cli notify add` with --direct, or give the key `direct: true`",
@@ -151,18 +175,21 @@ NOTIFY_FAILED = ProblemKind(
 NOTIFY_UNMATCHED = ProblemKind(
     "notify-unmatched",
     Severity.NOTE,
+    Scope.PRIVATE,
     "A name or tag to watch for alerts matches no member.",
     "correct it; for a machine that has joined with new keys, repeat `smeg-cli notify add`",
 )
 ACTOR_DOWN = ProblemKind(
     "actor-down",
     Severity.PROBLEM,
+    Scope.MESH,
     "An actor of the daemon has failed, and waits for its restart.",
     "smeg-node restarts it automatically",
 )
 ACTOR_STUCK = ProblemKind(
     "actor-stuck",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "An actor of the daemon makes no progress.",
     "run `smeg-cli service restart`",
     watchdog="unless the actor recovers, systemd restarts smeg-node; the log then shows where the actor was stuck",
@@ -170,6 +197,7 @@ ACTOR_STUCK = ProblemKind(
 CLOCK_DIFFERS = ProblemKind(
     "clock-differs",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "The host's clock differs from the clocks of other members.",
     "set it with `sudo date -s '{correction} seconds'`; a service such as chrony or systemd-timesyncd keeps it "
     "synchronised",
@@ -179,12 +207,14 @@ CLOCK_DIFFERS = ProblemKind(
 HELPER_FAILED = ProblemKind(
     "helper-failed",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "The privileged helper process has not carried out a request of the daemon.",
     "run `smeg-cli service restart`",
 )
 OVERLOADED = ProblemKind(
     "overloaded",
     Severity.NOTE,
+    Scope.MACHINE,
     "The daemon has lagged for much of the last 20 seconds. It is slower to detect failures and to admit members.",
     "give smeg-node more CPU; on a peer with many clients, add more peers to the mesh",
 )

@@ -5,7 +5,7 @@ keyword arguments are alternative hints, which the reporting code selects by nam
 from __future__ import annotations
 
 from smeg.problems import exits, tunnels
-from smeg.problems.kind import ProblemKind, Severity
+from smeg.problems.kind import ProblemKind, Scope, Severity
 from smeg.problems.nftables import nft_problem_kind
 from smeg.wire.ports import in_words, inviter_ports
 
@@ -15,6 +15,7 @@ _EXEMPT_HINT = "exempt these packets with `{command}`, and add that command to w
 MISROUTED = ProblemKind(
     "misrouted",
     Severity.PROBLEM,
+    Scope.MESH,
     "The kernel misroutes packets for members, shared subnets, the exit node or the host itself.",
     _REMOVE_HINT,
     unknown="`{ip} rule` and `{ip} route show table all` show the routing rules and routes of this host",
@@ -23,6 +24,7 @@ MISROUTED = ProblemKind(
 MISROUTED_BY_SOURCE = ProblemKind(
     "misrouted-by-source",
     Severity.PROBLEM,
+    Scope.MESH,
     "A source-based routing rule misroutes forwarded packets, or packets from the host's mesh addresses.",
     _REMOVE_HINT,
     throw=_EXEMPT_HINT,  # The command adds a route of the type `throw`.
@@ -30,6 +32,7 @@ MISROUTED_BY_SOURCE = ProblemKind(
 REFUSED_BY_SOURCE = ProblemKind(
     "refused-by-source",
     Severity.NOTE,
+    Scope.PRIVATE,
     "A routing rule keeps some machines behind the host from the meshes. This may be intended, as for a guest network.",
     _REMOVE_HINT,
     throw=_EXEMPT_HINT,
@@ -37,6 +40,7 @@ REFUSED_BY_SOURCE = ProblemKind(
 TUNNEL_MISROUTED = ProblemKind(
     "tunnel-misrouted",
     Severity.EXPLANATION,
+    Scope.MESH,
     "The kernel refuses WireGuard's packets for all endpoints of a peer, or sends them into a mesh.",
     _REMOVE_HINT,
     unknown="`{ip} rule` and `{ip} route show table all` show the routing rules and routes of this host",
@@ -45,6 +49,7 @@ TUNNEL_MISROUTED = ProblemKind(
 NO_DEFAULT_ROUTE = ProblemKind(
     "no-default-route",
     Severity.EXPLANATION,
+    Scope.MACHINE,
     "The host has no default route, and no route to the peers that were checked.",
     "connect this host to its network, or restore its default route",
     explains=(*tunnels.CONNECTIVITY_SYMPTOMS, exits.EXIT_UNAVAILABLE),
@@ -52,6 +57,7 @@ NO_DEFAULT_ROUTE = ProblemKind(
 MAIN_RULE_MISSING = ProblemKind(
     "main-rule-missing",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "No routing rule leads to the main table, as after `ip rule flush`.",
     "add it again with `{commands}`",
     explains=(*tunnels.CONNECTIVITY_SYMPTOMS, exits.EXIT_UNAVAILABLE, MISROUTED, TUNNEL_MISROUTED),
@@ -59,6 +65,7 @@ MAIN_RULE_MISSING = ProblemKind(
 EXIT_DIVERTED = ProblemKind(
     "exit-diverted",
     Severity.PROBLEM,
+    Scope.PRIVATE,
     "Another tool, usually a VPN, takes traffic that should go through the exit node.",
     "turn {interface} off, or run `smeg-cli exit off`",
     refused="nothing was changed; turn that VPN off first",
@@ -69,6 +76,7 @@ EXIT_DIVERTED = ProblemKind(
 SHARES_DIVERTED = ProblemKind(
     "shares-diverted",
     Severity.PROBLEM,
+    Scope.PRIVATE,
     "A routing rule of another VPN takes the packets for shared subnets, and the daemon cannot override it.",
     "give that routing rule a fixed priority above 100, or turn {interface} off",
     explains=(MISROUTED,),
@@ -76,6 +84,7 @@ SHARES_DIVERTED = ProblemKind(
 HOST_NOT_SET_UP = ProblemKind(
     "host-not-set-up",
     Severity.PROBLEM,
+    Scope.MESH,
     "The kernel has refused an address, a route or a routing rule.",
     "smeg-node tries again; `dmesg` may have the reason",
     explains=(MISROUTED,),
@@ -84,11 +93,13 @@ HOST_NOT_SET_UP = ProblemKind(
 KILL_SWITCH_INACTIVE = nft_problem_kind(
     "exit-open",
     Severity.PROBLEM,
+    Scope.MESH,
     "The kill switch is not in force: internet traffic can bypass the exit node, now or at the next boot.",
 )
 KILL_SWITCH_NOT_REMOVED = nft_problem_kind(
     "exit-stays",
     Severity.PROBLEM,
+    Scope.MESH,
     "The kill switch could not be removed.",
     root="run this as root",
     held="run `smeg-node --clean-up`, which removes the mesh interfaces, and then this command again",
@@ -96,26 +107,31 @@ KILL_SWITCH_NOT_REMOVED = nft_problem_kind(
 NAT_NOT_LOADED = nft_problem_kind(
     "exit-untranslated",
     Severity.PROBLEM,
+    Scope.MESH,
     "The NAT table could not be loaded. Subnet routers, exit nodes and the IPv4 traffic of devices need it.",
 )
 ACL_FAILED_OPEN = nft_problem_kind(
     "rules-open",
     Severity.PROBLEM,
+    Scope.MESH,
     "The access rules could not be loaded, and the host may allow every member.",
 )
 ACL_FAILED_CLOSED = nft_problem_kind(
     "rules-closed",
     Severity.PROBLEM,
+    Scope.MESH,
     "The access rules could not be loaded, and the host blocks all members.",
 )
 ACL_OUTDATED = nft_problem_kind(
     "rules-outdated",
     Severity.PROBLEM,
+    Scope.MESH,
     "The access rules could not be loaded, and earlier rules are in force.",
 )
 NO_FORWARDING = ProblemKind(
     "no-forwarding",
     Severity.PROBLEM,
+    Scope.MESH,
     "The host has to forward packets, but forwarding is off.",
     "set `forwarding: host` in the configuration, or run `sysctl net.ipv6.conf.all.forwarding=1` (first set "
     "net.ipv6.conf.NAME.accept_ra=2 for the interface that gets its default route from a router)",
@@ -124,6 +140,7 @@ NO_FORWARDING = ProblemKind(
 FIREWALL_BLOCKS_MEMBERS = ProblemKind(
     "packet-filter",
     Severity.PROBLEM,
+    Scope.MESH,
     "The host's firewall blocks packets of members, and the daemon may not or cannot open the firewall.",
     "allow them with `{commands}`",
 )
@@ -138,6 +155,7 @@ _SUSPECT_CHAINS_HINT = (
 FORWARDING_DROPPED = ProblemKind(
     "forwarding-dropped",
     Severity.PROBLEM,
+    Scope.MESH,
     "Counters show that another firewall drops the packets that the host forwards for members.",
     _FIND_CHAIN_HINT,
     suspects=_SUSPECT_CHAINS_HINT,
@@ -145,6 +163,7 @@ FORWARDING_DROPPED = ProblemKind(
 OWN_TRAFFIC_DROPPED = ProblemKind(
     "own-traffic-dropped",
     Severity.PROBLEM,
+    Scope.MESH,
     "Counters show that another firewall drops the packets that the host sends into the meshes, or the answers.",
     _FIND_CHAIN_HINT,
     suspects=_SUSPECT_CHAINS_HINT,
@@ -152,6 +171,7 @@ OWN_TRAFFIC_DROPPED = ProblemKind(
 INBOUND_DROPPED = ProblemKind(
     "members-dropped",
     Severity.NOTE,
+    Scope.MESH,
     "Counters show that another firewall drops the connections that members make to the host. This may be intended.",
     _FIND_CHAIN_HINT,
     suspects=_SUSPECT_CHAINS_HINT,
@@ -159,11 +179,13 @@ INBOUND_DROPPED = ProblemKind(
 MESH_ADDRESSES_EXPOSED = nft_problem_kind(
     "mesh-addresses-open",
     Severity.NOTE,
+    Scope.MESH,
     "The nftables table that shields the host's mesh addresses from the LAN is missing.",
 )
 TABLES_NOT_OWNED = ProblemKind(
     "tables-not-held",
     Severity.NOTE,
+    Scope.MESH,
     "A reload of the host's firewall would remove the nftables tables of smegmesh for a moment.",
     "smeg-node tries again",
     unsupported="tables that survive a reload need Linux 5.12 and libnftables",
@@ -171,6 +193,7 @@ TABLES_NOT_OWNED = ProblemKind(
 SLOW_RELAY = nft_problem_kind(
     "slow-relay",
     Severity.NOTE,
+    Scope.MESH,
     "The daemon relays packets in userspace, which is slower, because the kernel could not be set up to do it, or "
     "because tunnels keep failing when it does.",
     dropped="look for an egress filter that drops forwarded UDP packets, with `sudo nft list ruleset netdev` and "
@@ -180,6 +203,7 @@ SLOW_RELAY = nft_problem_kind(
 NO_PORT_MAPPING = ProblemKind(
     "no-port-mapping",
     Severity.PROBLEM,
+    Scope.MESH,
     "`portMapping` is on, but the router has opened no usable port.",
     f"turn on PCP or UPnP in the router; or forward the ports there (by default {in_words(inviter_ports())}), "
     "set publicEndpoint, and leave portMapping out",

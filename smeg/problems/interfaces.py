@@ -4,11 +4,12 @@ Keyword arguments are alternative hints, which the reporting code selects by nam
 from __future__ import annotations
 
 from smeg.errors import Problem
-from smeg.problems.kind import ProblemKind, Severity
+from smeg.problems.kind import ProblemKind, Scope, Severity
 
 NO_BACKEND = ProblemKind(
     "no-backend",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "Neither the kernel nor a userspace implementation provides WireGuard.",
     "install wireguard-go or boringtun, or set wireguardProgram; or, with `backend: auto`, use a kernel with WireGuard",
     tun="run `modprobe tun`; or give a container /dev/net/tun, as `smeg-cli manual docker` shows; "
@@ -21,12 +22,14 @@ NO_BACKEND = ProblemKind(
 NETSTACK_OUTDATED = ProblemKind(
     "netstack-outdated",
     Severity.NOTE,
+    Scope.MACHINE,
     "With userspace networking, the helper `smeg-netstack` was built for another version of smegmesh.",
     "run `smeg-cli service restart`, which builds a new one with Go 1.24 or later; or install a release",
 )
 NO_PERMISSION = ProblemKind(
     "no-permission",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "The daemon lacks the privileges to change an interface or a kernel setting.",
     "run as root or with the capability CAP_NET_ADMIN; `smeg-cli up --userspace` needs neither",
     root="run smeg-node as root",
@@ -35,6 +38,7 @@ NO_PERMISSION = ProblemKind(
 LISTEN_FAILED = ProblemKind(
     "listen-failed",
     Severity.PROBLEM,
+    Scope.PRIVATE,
     "With userspace networking, the port of the local proxy or of a forward cannot be opened.",
     "free that port; or choose another socksPort or localForward, and run `smeg-cli reload`",
     privileged="without privileges, socksPort and localForward need a port from 1024 on",
@@ -42,6 +46,7 @@ LISTEN_FAILED = ProblemKind(
 USER_REFUSED = ProblemKind(
     "user-refused",
     Severity.NOTE,
+    Scope.PRIVATE,
     "With userspace networking, the proxy or a forward has refused a local user within the last hour.",
     "to allow that user, add {uid} to socksUsers, and run `smeg-cli reload`",
     unknown="that happens in a sandbox, and if a program closes at once; `socksUsers: any` allows all local users",
@@ -49,12 +54,14 @@ USER_REFUSED = ProblemKind(
 CONNECTION_LIMIT = ProblemKind(
     "connection-limit",
     Severity.NOTE,
+    Scope.PRIVATE,
     "With userspace networking, a connection was refused at a limit within the last hour.",
     "open fewer connections at a time, or use a kernel interface",
 )
 IPV6_DISABLED = ProblemKind(
     "ipv6-disabled",
     Severity.PROBLEM,
+    Scope.MESH,
     "IPv6 is turned off on the interface, but every mesh needs it.",
     "enable it: `sysctl net.ipv6.conf.{interface}.disable_ipv6=0 net.ipv6.conf.default.disable_ipv6=0`",
     off="run `sysctl net.ipv6.conf.all.disable_ipv6=0 net.ipv6.conf.default.disable_ipv6=0`, and remove disable_ipv6=1 "
@@ -64,6 +71,7 @@ IPV6_DISABLED = ProblemKind(
 INTERFACE_TAKEN = ProblemKind(
     "interface-taken",
     Severity.PROBLEM,
+    Scope.MESH,
     "Another interface has the name of the mesh's interface.",
     "give the other program's interface another name, or remove it: `ip link delete {interface}`",
     hung="if no other program needs that process, end it with `kill -KILL {pid}`",
@@ -71,6 +79,7 @@ INTERFACE_TAKEN = ProblemKind(
 PORT_IN_USE = ProblemKind(
     "port-in-use",
     Severity.PROBLEM,
+    Scope.MESH,
     "Another process uses the WireGuard port or the gossip port.",
     "`ss -lunp` shows which process uses it",
     gossip="stop it (`ss -ltnp sport = :{port}` shows which one), or choose another gossipPort",
@@ -78,6 +87,7 @@ PORT_IN_USE = ProblemKind(
 FALLBACK_PORT_USED = ProblemKind(
     "port-taken",
     Severity.NOTE,
+    Scope.MESH,
     "Another process has the mesh's UDP port, so the interface uses a different port.",
     "open UDP port {port} in your firewall; or, if the mesh has had the other port before, stop that process (`ss "
     "-lunp` shows it) and restart smeg-node",
@@ -85,6 +95,7 @@ FALLBACK_PORT_USED = ProblemKind(
 INTERFACE_GONE = ProblemKind(
     "device-gone",
     Severity.PROBLEM,
+    Scope.MESH,
     "The interface has disappeared, or wireguard-go no longer answers.",
     "smeg-node creates it again",
     hung="smeg-node ends that process, and starts a new one",
@@ -92,30 +103,35 @@ INTERFACE_GONE = ProblemKind(
 INTERFACE_FAILED = ProblemKind(
     "device-failed",
     Severity.PROBLEM,
+    Scope.MESH,
     "The kernel has refused to change the interface, or to report its state.",
     "smeg-node tries again; `dmesg` may have the reason",
 )
 UAPI_GARBLED = ProblemKind(
     "uapi-garbled",
     Severity.PROBLEM,
+    Scope.MESH,
     "Userspace WireGuard has sent an answer that cannot be parsed.",
     "smeg-node tries again; if this lasts, install another version of the WireGuard program",
 )
 NO_POLICY_ROUTING = ProblemKind(
     "no-policy-routing",
     Severity.PROBLEM,
+    Scope.MACHINE,
     "The kernel lacks policy routing (multiple routing tables).",
     "use a kernel with {option}",
 )
 HOOK_FAILED = ProblemKind(
     "hook-failed",
     Severity.PROBLEM,
+    Scope.PRIVATE,
     "The last run of a hook, such as `postUp`, has failed.",
     "check the command in the setting {hook}",
 )
 WIREGUARD_IS_ROOT = ProblemKind(
     "wireguard-is-root",
     Severity.NOTE,
+    Scope.MACHINE,
     "The daemon runs as its own user, but a wireguard-go from an earlier start still runs as root.",
     "that ends at the next boot, or with `systemctl stop smeg-node && systemctl start smeg-node`, which interrupts the "
     "tunnels",

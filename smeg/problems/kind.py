@@ -1,4 +1,4 @@
-"""Defines `ProblemKind`, which declares a problem code with its severity and remedies."""
+"""Defines `ProblemKind`, which declares a problem code with its severity, scope and remedies."""
 
 from __future__ import annotations
 
@@ -20,6 +20,17 @@ class Severity(StrEnum):
     """Harmless by itself. It is shown only in place of a problem or a note that it explains."""
 
 
+class Scope(StrEnum):
+    """Which admins learn the code of a problem when they ask this node."""
+
+    MACHINE = "machine"
+    """Those of every mesh."""
+    MESH = "mesh"
+    """Those of the mesh that has the problem. If the problem names no mesh, those of the node's only mesh."""
+    PRIVATE = "private"
+    """None. It tells of the owner's other meshes, networks, software or habits."""
+
+
 class ProblemKind:
     """`meaning` is for the manual. A remedy is a `str.format` template for the hint: `default_remedy`, or one of the
     named `remedies`. While a problem of this kind lasts, `status` suppresses the kinds that it `explains`."""
@@ -28,6 +39,7 @@ class ProblemKind:
         self,
         code: str,
         severity: Severity,
+        scope: Scope,
         meaning: str,
         default_remedy: str,
         explains: Iterable[ProblemKind] = (),
@@ -35,6 +47,7 @@ class ProblemKind:
     ) -> None:
         self.code = code
         self.severity = severity
+        self.scope = scope
         self.meaning = meaning
         self.remedies = {DEFAULT_REMEDY: default_remedy, **remedies}
         self.explains = frozenset(kind.code for kind in explains)

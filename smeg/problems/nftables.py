@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Severity
+from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Scope, Severity
 
 INSTALL_HINT = "install nftables (`sudo apt install nftables`; other distributions use the same name)"
 NFT_REMEDIES = {
@@ -40,8 +40,8 @@ class NftError(Struct, frozen=True):
         return self.text
 
 
-def nft_problem_kind(code: str, severity: Severity, meaning: str, **remedies: str) -> ProblemKind:
-    return ProblemKind(code, severity, meaning, explains=(), **remedies, **NFT_REMEDIES)
+def nft_problem_kind(code: str, severity: Severity, scope: Scope, meaning: str, **remedies: str) -> ProblemKind:
+    return ProblemKind(code, severity, scope, meaning, explains=(), **remedies, **NFT_REMEDIES)
 
 
 def nft_remedy(error: NftError) -> str:

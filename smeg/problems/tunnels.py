@@ -7,7 +7,7 @@ alternative remedies, selected by name. Calls that unpack a dict pass `explains=
 from __future__ import annotations
 
 from smeg.problems import names
-from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Severity
+from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Scope, Severity
 
 _DEAD_TUNNEL_REMEDIES = {
     DEFAULT_REMEDY: "run `smeg-cli doctor` here and on {name}",
@@ -23,6 +23,7 @@ _INVITE_AGAIN = "run `smeg-cli up` on an admin's machine, and here the command t
 NO_PEER = ProblemKind(
     "no-peer",
     Severity.PROBLEM,
+    Scope.MESH,
     "The node reaches no member, and they cannot connect to it: it is a client, is not reachable, or has a new "
     "address.",
     "smeg-node is connecting to them: run `smeg-cli status` again in a few seconds to see the results",
@@ -67,18 +68,21 @@ append."""
 ONLY_CLIENTS = ProblemKind(
     "only-clients",
     Severity.PROBLEM,
+    Scope.MESH,
     "All members are clients, so no member accepts connections.",
     "on a host that others can reach, set `role: auto` and run `smeg-cli reload`",
 )
 ENDPOINT_INSIDE_MESH = ProblemKind(
     "endpoint-inside-mesh",
     Severity.PROBLEM,
+    Scope.MESH,
     "A member publishes an endpoint that lies in the mesh itself.",
     "set publicEndpoint on that node to an address outside the mesh",
 )
 PEER_UNREACHABLE = ProblemKind(
     "unreachable",
     Severity.PROBLEM,
+    Scope.MESH,
     "A peer is alive, but has not answered through its tunnel for 10 s, or for 20 s if no cause was found.",
     explains=(),
     **_DEAD_TUNNEL_REMEDIES,
@@ -88,6 +92,7 @@ PEER_UNREACHABLE = ProblemKind(
 RELAYS_CAN_READ = ProblemKind(
     "relays-can-read",
     Severity.NOTE,
+    Scope.MESH,
     "The packets of some members are not end-to-end encrypted, so their relays can read them.",
     "install this version of smegmesh there, or evict these members",
     relay="install this version of smegmesh there, and give containers the capability NET_RAW",
@@ -95,6 +100,7 @@ RELAYS_CAN_READ = ProblemKind(
 PATH_MTU_TOO_SMALL = ProblemKind(
     "small-packets",
     Severity.NOTE,
+    Scope.MESH,
     "The path MTU for UDP is too small, so a tunnel uses TCP.",
     "allow UDP fragments in the firewalls between them; smeg-node then uses UDP automatically",
     other_port="allow UDP packets of any size to and from WireGuard's port in the firewalls between them; if a "
@@ -104,6 +110,7 @@ PATH_MTU_TOO_SMALL = ProblemKind(
 UDP_BLOCKED = ProblemKind(
     "udp-blocked",
     Severity.NOTE,
+    Scope.MESH,
     "UDP packets got no answer, so a tunnel uses TCP.",
     explains=(),
     **_DEAD_TUNNEL_REMEDIES,
@@ -112,6 +119,7 @@ UDP_BLOCKED = ProblemKind(
 ISOLATED_PEER = ProblemKind(
     "alone",
     Severity.NOTE,
+    Scope.MESH,
     "The node is a peer, and no other member answers, not even a member that should always be there.",
     "check the network connection of this host, and that the others are on; if they have new addresses, run "
     "`smeg-cli up` on an admin's machine, and on the others the command that it prints",
@@ -120,6 +128,7 @@ ISOLATED_PEER = ProblemKind(
 MEMBERS_OFFLINE = ProblemKind(
     "not-alive",
     Severity.NOTE,
+    Scope.MESH,
     "Members are quarantined, or a member is offline that others depend on: a subnet router, an exit node, the last "
     "public peer, or a member with devices or services.",
     "check the power and the network connection of {names}, and run `smeg-cli status` there",
@@ -133,6 +142,7 @@ MEMBERS_OFFLINE = ProblemKind(
 MEMBER_UNREACHABLE = ProblemKind(
     "not-reached",
     Severity.NOTE,
+    Scope.MESH,
     "A member is alive, but packets do not reach it. The member is a client, or a peer that is reached through a "
     "relay.",
     explains=(),
@@ -141,6 +151,7 @@ MEMBER_UNREACHABLE = ProblemKind(
 PACKET_LOSS = ProblemKind(
     "packet-loss",
     Severity.NOTE,
+    Scope.MESH,
     "A path in use keeps losing packets: at least 4 of 20 test pings, and not in a single outage.",
     "look for a weak or saturated link at this host and at {name}; `smeg-cli why {name}` shows the path",
     relayed="look for a weak or saturated link at this host, at {name} and at the relay {relay}; `smeg-cli why {name}` "
@@ -149,6 +160,7 @@ PACKET_LOSS = ProblemKind(
 NO_ML_KEM = ProblemKind(
     "no-ml-kem",
     Severity.NOTE,
+    Scope.MACHINE,
     "Tunnels have no post-quantum preshared keys, because the Python package `cryptography` lacks ML-KEM.",
     "install version 48 or later of it from PyPI, and restart smeg-node; or set `presharedKeys: false`",
 )

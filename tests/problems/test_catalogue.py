@@ -10,7 +10,7 @@ import pytest
 
 from smeg.errors import Problem
 from smeg.problems.catalogue import _SUBJECTS, BY_SUBJECT, KINDS, problems_and_notes
-from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Severity
+from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Scope, Severity
 
 ROOT = Path(__file__).parents[2]
 BY_NAME = {
@@ -36,6 +36,12 @@ def test_a_chain_of_causes_hides_nothing_more_severe_than_its_first_cause_inheri
         for direct in map(KINDS.__getitem__, cause.explains):
             for indirect in set(direct.explains) - set(cause.explains):
                 assert rank(KINDS[indirect].severity) <= rank(direct.severity), (cause.code, indirect)
+
+
+def test_every_problem_declares_which_admins_may_learn_of_it():
+    assert [code for code, kind in KINDS.items() if not isinstance(kind.scope, Scope)] == []
+    with pytest.raises(TypeError):
+        ProblemKind("new", Severity.PROBLEM, "Something is wrong.", "repair it")
 
 
 def test_a_mesh_without_a_peer_hides_nothing_about_another_mesh():
