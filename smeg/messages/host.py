@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from smeg.commands.routes import Trace
 from smeg.errors import Problem
+from smeg.model.host_setup.connection_log import ConnectionLog
 from smeg.model.host_setup.host_plan import Filter, HostSettings
 from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.settings.enforced_rules import FallbackPolicy
@@ -74,6 +75,27 @@ class FilterLoaded(Struct, frozen=True):
     """After an error: the filtering that is in effect instead of the rules."""
     guests: frozenset[IPv6Address] | None = None
     lists_addresses: bool = False
+
+
+class ConnectionLogWanted(Struct, frozen=True):
+    """The chains of the nftables table that is to record who connects from a mesh."""
+
+    mesh: str
+    chains: str
+
+
+class ConnectionsAsked(Struct, frozen=True):
+    """Asks the Host actor for a `ConnectionsRead`."""
+
+    request_id: int
+    mesh: str
+    is_first_page: bool = True
+    """A later page gets the same rows as the first, if that is recent."""
+
+
+class ConnectionsRead(Struct, frozen=True):
+    request_id: int
+    log: ConnectionLog
 
 
 class TunnelsAllowed(Struct, frozen=True):
