@@ -7,6 +7,7 @@
 4. `rules_filter` renders chains and sets. The actor in `actors/host/actor.py` loads them, and replies with
    `FilterLoaded`.
 5. `RulesEnforced` reports the version or the error to the other members, for `smeg-cli rules status`.
+6. With or without rules, `ConnectionLogWanted` asks the Host actor to record the connections to the same destinations.
 
 A new interface gets a deny-all table until its rules are known, and its tunnels wait for a table (`TunnelsAllowed`).
 The previous daemon's table stays until the rules replace it. A node that has lost the rules along with its database
@@ -29,8 +30,9 @@ from msgspec import Struct, field
 from smeg import messages as m
 from smeg.acl.crossings import Crossings, crossings
 from smeg.acl.effective_rules import EffectiveRules, bridged_prefixes, effective_rules
-from smeg.acl.entities import Entity, KnownEntities, Network
+from smeg.acl.entities import Entity, KnownEntities, Network, protected_entities
 from smeg.acl.in_memory import DryRunRulesTable
+from smeg.acl.log_table import log_chains
 from smeg.acl.named_members import NamedMembers
 from smeg.acl.nft_table import open_filter, rules_filter
 from smeg.acl.senders import Senders, senders
@@ -283,6 +285,10 @@ class Rules(Scheduled):
         allowed = None if rules.is_open else access.targets
         across = None if rules.is_open else access.crossings
         guests = mesh.facts.guests
+        if self._dry_run is None:
+            protected = protected_entities(mesh.facts, self._own)
+            chains = log_chains([interface, mesh.former_interface], protected, self._gossip_port)
+            yield m.ConnectionLogWanted(mesh.id, chains)
 
         ended = self._stopwatch()
         mesh.paused_until = ended + min(PAUSE_AFTER_UPDATE * (ended - now), MAX_PAUSE)

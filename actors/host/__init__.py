@@ -1,8 +1,9 @@
 """Sets up the host beyond its WireGuard interfaces: nftables, policy routing, IPv4 and sysctls.
 
-- Owns: smegmesh's nftables tables, routing rules, IPv4 addresses and routes, sysctls, and the kill switch.
-- Receives: `RoutesChanged`, `InterfaceReady`, `FactsChanged`, the access rules in `FilterWanted`, and
-  `RoutePredicted`, which asks it to verify the answer to `why`.
+- Owns: smegmesh's nftables tables, routing rules, IPv4 addresses and routes, sysctls, the kill switch, and the
+  connection logs.
+- Receives: `RoutesChanged`, `InterfaceReady`, `FactsChanged`, the access rules in `FilterWanted`,
+  `RoutePredicted`, which asks it to verify the answer to `why`, `ConnectionLogWanted` and `ConnectionsAsked`.
 - Sends: `AdvertisementsChecked`, which says what may be advertised; `FilterLoaded`, `LansChecked` and `Ipv4Routed`.
 - Read first: `actor.py`.
 

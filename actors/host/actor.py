@@ -10,6 +10,7 @@ routing, forwarding, and accept rules in foreign firewalls.
    go, `CounterCheck` reads nftables drop counters, and `DirectAccessCheck` finds Docker's rules that block containers.
    On a subnet router, `LanMonitor` probes the LAN.
 5. `verify_with_kernel` checks the routes that the Control actor has predicted for `smeg-cli why`.
+6. `ConnectionLogs` keeps and reads the tables for `smeg-cli connections`.
 
 An owned table is a copy of the access rules with nftables' `flags owner`, which no other process can flush. The kill
 switch blocks the internet traffic that does not go through an exit node.
@@ -26,6 +27,7 @@ from pathlib import Path
 from actors.host.check_times import RETRY_AFTER, CheckTimes, interval_after
 from actors.host.confinement import Confinement
 from actors.host.edges.acl_tables import AclTables
+from actors.host.edges.connection_logs import ConnectionLogs
 from actors.host.edges.counter_check import CounterCheck
 from actors.host.edges.inherited_confinement import read_confined
 from actors.host.edges.neighbour_probes import NeighbourProbes
@@ -84,6 +86,7 @@ class HostActor(Actor):
         # What applies the setup, and checks that it works.
         self._reconciler = HostReconciler(state_dir, self._log_sysctl)
         self._acls = AclTables(self._reconciler.tables)
+        self._connection_logs = ConnectionLogs(self._log_recording_error)
         self._counters = CounterCheck()
         self._neighbour_probes = NeighbourProbes(self._log_probe_error)
         self._lans = LanMonitor(self._neighbour_probes)
@@ -122,11 +125,18 @@ class HostActor(Actor):
                 self._times.check_by(now)
             case m.FilterWanted():
                 self._acls.update(message)
+            case m.ConnectionLogWanted():
+                self._connection_logs.wanted[message.mesh] = message.chains
+            case m.ConnectionsAsked():
+                self._connection_logs.read(message, done=self.address.tell)
+            case m.ConnectionsRead():  # From the thread that lists the table.
+                return [message]
             case m.ConfinementWanted():
                 self._confinement.update(message)
             case m.MeshStopped():
                 self._confinement.update(message)
                 self._acls.update(message)
+                self._connection_logs.wanted.pop(message.mesh, None)
                 self._lans.site_routers.pop(message.mesh, None)
                 self._lans.inherited_marks.pop(message.mesh, None)
             case m.RoutesChanged():
@@ -186,6 +196,7 @@ class HostActor(Actor):
         """Undo the host's setup, unless a mesh interface still exists and so still receives packets."""
         if not self._is_released and not mesh_interfaces() & self._meshes.interfaces:
             self._acls.wanted.clear()
+            self._connection_logs.wanted.clear()
             self._confinement.requests.clear()
             self._meshes.settings = replace(self._meshes.settings, answers_containers=False)
             for problem in self._reconcile().exit_problems():
@@ -196,6 +207,7 @@ class HostActor(Actor):
         self._host_watch.close()
         self._route_changes.close()
         self._reconciler.close()
+        self._connection_logs.close()
         self._neighbour_probes.close()
 
     def _verify(self, predicted: m.RoutePredicted) -> m.Reply:
@@ -230,7 +242,7 @@ class HostActor(Actor):
         meshes = self._meshes
         owns_table = self._acls.has_owned_table()
         of_meshes = meshes.settings, meshes.on_host(), meshes.has_kill_switch, meshes.gossip_ports, meshes.dns
-        return *of_meshes, owns_table, self._confinement.addresses
+        return *of_meshes, owns_table, self._confinement.addresses, dict(self._connection_logs.wanted)
 
     def _reconcile(self) -> Outcome:
         existing = mesh_interfaces()
@@ -263,6 +275,7 @@ class HostActor(Actor):
 
         opens_firewalls = meshes.settings.opens_firewalls
         applied = self._reconciler.apply(plan, plan_without_nftables, facts, meshes.interfaces, opens_firewalls)
+        self._connection_logs.ensure(meshes.settings.records_connections, facts.mesh_addresses, applied.table_error)
         before = self._outcome.applied.firewall_failures if self._outcome is not None else ()
         for failure in set(applied.firewall_failures) - set(before):
             self.runtime.log("warning", "another program's firewall was not changed", problem=failure)
@@ -301,6 +314,9 @@ class HostActor(Actor):
         level = "warning" if is_repair else "info"
         event = "repaired an overridden sysctl" if is_repair else "changed a sysctl"
         self.runtime.log(level, event, setting=setting, found=before, value=value)
+
+    def _log_recording_error(self, error: str) -> None:
+        self.runtime.log("warning", "the connection log has failed", problem=error)
 
     def _log_probe_error(self, error: str) -> None:
         self.runtime.log("warning", "a failure of the LAN would go unnoticed", problem=error)

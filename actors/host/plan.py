@@ -45,6 +45,7 @@ def host_settings(config: Config) -> HostSettings:
         opens_firewalls=config.packet_filter == "manage",
         answers_containers=config.container_dns,
         exit_override=config.exit,
+        records_connections=config.connection_log,
     )
 
 

@@ -120,6 +120,13 @@ def known_entities(facts: MeshFacts) -> tuple[Entity, ...]:
     return (*(known.of_members[key] for key in facts.members), *known.others)
 
 
+def protected_entities(facts: MeshFacts, own: NodeKey) -> list[Entity]:
+    """The member `own`, and the devices and subnets for which it enforces the rules. Reads no other member's record."""
+    itself = [member_entity(facts, own)] if own in facts.members else []
+    others = (*_devices(facts), *_networks(facts, _advertisers(facts)))
+    return [*itself, *(each for each in others if each.is_protected_by(own))]
+
+
 def member_entity(facts: MeshFacts, key: NodeKey) -> Entity:
     return _member(facts, key, (overlay_prefix(facts.mesh), facts.network))
 
@@ -137,7 +144,6 @@ class KnownEntities:
         before = self._facts
         self._facts = facts
         members = facts.members
-        annexes = facts.annexes
         host_numbers = facts.numbers.kept
         with_new_ipv4 = changed_keys(before.numbers.kept, host_numbers)
         # The old address of a member that has rotated its key expires with time.
@@ -149,9 +155,13 @@ class KnownEntities:
         entities = {key: _member(facts, key, mesh_networks) if key in members else None for key in changed}
         self.of_members = self.of_members.change(entities)
 
-        advertisers = {key: annexes[key] for key in authors(annexes, is_for_routes) if key in members}
+        advertisers = _advertisers(facts)
         exit_nodes = frozenset(key for key, own in advertisers.items() if DEFAULT_ROUTE in advertised(own))
         self.others = (*_devices(facts), *_networks(facts, advertisers), replace(INTERNET_ENTITY, via=exit_nodes))
+
+
+def _advertisers(facts: MeshFacts) -> Annexes:
+    return {key: facts.annexes[key] for key in authors(facts.annexes, is_for_routes) if key in facts.members}
 
 
 def _member(facts: MeshFacts, key: NodeKey, mesh_networks: tuple[Network, ...]) -> Entity:

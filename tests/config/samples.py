@@ -41,6 +41,7 @@ socksUsers: [0, 1000]
 localForward: 5432:db:5432
 publish: [22, "80:8080"]
 proxy: http://proxy.example:3128
+connectionLog: false
 containerDns: true
 hostsFile: /etc/hosts
 meshes:
@@ -115,6 +116,7 @@ WRONG = {
     "localForward": "db:5432",
     "publish": "53/udp",
     "proxy": "socks5://proxy.example",
+    "connectionLog": "7d",
     "containerDns": "docker0",
     "acceptNames": "work.smeg",
     "hostsFile": "hosts",

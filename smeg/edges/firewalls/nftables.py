@@ -12,7 +12,7 @@ import re
 from contextlib import closing
 
 from smeg.edges.netlink.host_watch import nftables_generation
-from smeg.edges.netlink.requests import GET, NETLINK_NETFILTER, Netlink, text_attribute
+from smeg.edges.netlink.requests import DUMP, GET, HEADER_BYTES, NETLINK_NETFILTER, Netlink, attributes, text_attribute
 from smeg.edges.system.commands import CommandResult, run
 from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN, LEGACY_EXIT_TABLE, LEGACY_KILL_SWITCH_CHAIN, TABLE
 from smeg.problems.nftables import NftError
@@ -68,16 +68,28 @@ def has_kill_switch() -> bool:
         return False
 
 
+def table_names(family: str) -> list[str]:
+    """Raises `OSError`."""
+    tables = (dict(attributes(each)) for each in _request(_NFT_MSG_GETTABLE, DUMP, family))
+    return [bytes(each[_NFTA_TABLE_NAME]).rstrip(b"\0").decode(errors="replace") for each in tables]
+
+
 def _object_exists(request: int, family: str, names: bytes) -> bool:
+    return bool(_request(request, GET, family, names))
+
+
+def _request(request: int, flags: int, family: str, names: bytes = b"") -> list[memoryview]:
+    """The attributes of each object that the kernel has found."""
     header = bytes([_FAMILIES[family], 0, 0, 0])  # `struct nfgenmsg`.
     try:
         with closing(Netlink(NETLINK_NETFILTER)) as kernel:
-            return bool(kernel.request(request, GET, header + names))
+            messages = kernel.request(request, flags, header + names)
     except OSError as error:
         # The last two come from a kernel without nftables.
         if error.errno in (errno.ENOENT, errno.EPROTONOSUPPORT, errno.EINVAL):
-            return False
+            return []
         raise
+    return [memoryview(each)[HEADER_BYTES + len(header) :] for each in messages]
 
 
 class NftablesTable:
@@ -114,6 +126,13 @@ class NftablesTable:
         self._generation = nftables_generation()
         self._listing = self._list()
         return error
+
+    def adopt(self) -> None:
+        """Let the next `ensure` try its `update` on the table that an earlier daemon may have left."""
+        self._generation = nftables_generation()
+        self._rules = self._listing = self._list()
+        if not self._listing:
+            self._rules = None
 
     def exists(self) -> bool:
         return has_table(self._family, self._name)

@@ -27,6 +27,8 @@ TABLES = """
 import json, sys
 from ipaddress import ip_network
 from pathlib import Path
+from actors.host.edges.connection_logs import ConnectionLogs
+from smeg.acl.log_table import log_chains
 from actors.host.edges.inherited_confinement import read_confined
 from actors.host.edges.tables import Tables, fallback_filtering
 from actors.host.plan import plan_host
@@ -55,6 +57,10 @@ for name in ("web", "ada"):
     allowed, sending = targets(access, key(name), [MESH]), senders(access, key(name), [MESH, RANGE])
     error = tables.ensure_rules("smeg-x", rules_filter("smeg-x", allowed, 51800, "smeg-y", [MESH], sending))
     assert not error and not tables.owned.error, (error, tables.owned.error)
+
+logs = ConnectionLogs(sys.exit)
+logs.wanted["mesh"] = log_chains(["smeg-x", "smeg-y"], ENTITIES, 51800)
+logs.ensure(True, (), None)
 """
 RELAY = """
 import sys
