@@ -88,6 +88,7 @@ def test_every_key_takes_effect() -> None:
         socks_users=(0, 1000),
         local_forward=(LocalForward(5432, Endpoint("db", 5432)),),
         publish=(PublishedPort(22, 22), PublishedPort(80, 8080)),
+        connection_log=False,
         container_dns=True,
         hosts_file="/etc/hosts",
         meshes={

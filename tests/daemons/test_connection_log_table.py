@@ -11,7 +11,7 @@ from smeg.acl.log_table import TABLE_PREFIX
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, start_mesh, wait_for
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.long]
 
 MESH = "home"
 CONNECT = "import socket, sys; socket.socket(socket.AF_INET6).connect_ex((sys.argv[1], 5432))"

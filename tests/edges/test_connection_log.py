@@ -149,7 +149,8 @@ def test_protected_destinations_are_recorded_and_no_others(site: Site) -> None:
     assert (set(rows(log)), log.incomplete) == (expected, ())
     assert log.covers < 600
     listed = site.router.run(["nft", "list", "ruleset"]).stdout
-    assert V4.site not in listed and V6.site not in listed
+    assert V4.site not in listed
+    assert V6.site not in listed
 
     assert site.log(is_on=False) == ConnectionLog(not_recorded="off")
     assert TABLE_PREFIX not in site.router.run(["nft", "list", "tables"]).stdout
