@@ -34,6 +34,7 @@ nav:
           - guides/acls.md
           - guides/firewall.md
       - Operation:
+          - guides/ask-members.md
           - guides/alerts.md
           - guides/mounts.md
           - guides/web-ui.md

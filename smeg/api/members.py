@@ -1,4 +1,4 @@
-"""Implements the REST operations that query and export the member list, and evict a person's machines."""
+"""Implements the REST operations that query and export the member list, ask a member, and evict a person."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from smeg.api.operations import operation
 from smeg.api.query import evaluate
 from smeg.client import inventories
 from smeg.client.member_query import MAX_EXPRESSION_CHARACTERS
+from smeg.client.member_reports import MemberReport, MemberReports, find_member
 from smeg.client.owners import EvictedOwner, access_of, end_access
 from smeg.commands.declaration import Http
 from smeg.commands.members import MEMBERS
-from smeg.commands.values import Constraints, InMesh
+from smeg.commands.values import Constraints, InMesh, NodeRef
 
 router = APIRouter()
 
@@ -57,6 +58,20 @@ def targets(daemon: Daemon, arguments: TargetsRequest) -> list[inventories.Targe
     service = arguments.get("service")
     tags = arguments.get("tag", ())
     return inventories.targets(daemon.ask, arguments["mesh"], port, service, tags)
+
+
+class MemberReportRequest(InMesh):
+    node: NodeRef
+    path_to: NotRequired[NodeRef]
+    """Also ask for the member's path to this member."""
+
+
+@operation(router, Http("GET /meshes/{mesh}/members/{node}/report"))
+def member_report(daemon: Daemon, arguments: MemberReportRequest) -> MemberReport:
+    """Ask a member for its problems and exit nodes. Needs an admin key on this node, unless it is the member."""
+    mesh, member = find_member(daemon.ask, arguments["mesh"], arguments["node"])
+    path_to = find_member(daemon.ask, mesh["id"], arguments["path_to"])[1] if "path_to" in arguments else None
+    return MemberReports(daemon.ask, mesh["id"]).of(member, path_to)
 
 
 class EvictOwnerRequest(InMesh):

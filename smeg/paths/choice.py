@@ -44,17 +44,19 @@ class PathType(Enum):
 
 
 class Reason(Enum):
-    """Why a path is not direct, or does not work. *Silent* means that a tunnel does not answer."""
+    """Why a path is not direct, or does not work. *Silent* means that a tunnel does not answer.
 
-    OWN_IS_CLIENT = auto()
-    MEMBER_IS_CLIENT = auto()
-    NO_DIRECT_ANSWER = auto()
-    NO_ANSWER_BY_UDP = auto()
-    UDP_MTU_LOW = auto()
-    NEXT_HOP_SILENT = auto()
-    SILENT_THROUGH_RELAY = auto()
-    DEAD = auto()
-    NO_RELAY = auto()
+    The values are the codes in a member's report to an admin."""
+
+    OWN_IS_CLIENT = "own-is-client"
+    MEMBER_IS_CLIENT = "member-is-client"
+    NO_DIRECT_ANSWER = "no-direct-answer"
+    NO_ANSWER_BY_UDP = "no-answer-by-udp"
+    UDP_MTU_LOW = "udp-mtu-low"
+    NEXT_HOP_SILENT = "next-hop-silent"
+    SILENT_THROUGH_RELAY = "silent-through-relay"
+    DEAD = "dead"
+    NO_RELAY = "no-relay"
 
 
 class ChosenPath(Struct, frozen=True):

@@ -182,7 +182,7 @@ NOTIFY_UNMATCHED = ProblemKind(
 ACTOR_DOWN = ProblemKind(
     "actor-down",
     Severity.PROBLEM,
-    Scope.MESH,
+    Scope.MACHINE,
     "An actor of the daemon has failed, and waits for its restart.",
     "smeg-node restarts it automatically",
 )

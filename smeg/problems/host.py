@@ -131,7 +131,7 @@ ACL_OUTDATED = nft_problem_kind(
 NO_FORWARDING = ProblemKind(
     "no-forwarding",
     Severity.PROBLEM,
-    Scope.MESH,
+    Scope.MACHINE,
     "The host has to forward packets, but forwarding is off.",
     "set `forwarding: host` in the configuration, or run `sysctl net.ipv6.conf.all.forwarding=1` (first set "
     "net.ipv6.conf.NAME.accept_ra=2 for the interface that gets its default route from a router)",
@@ -140,7 +140,7 @@ NO_FORWARDING = ProblemKind(
 FIREWALL_BLOCKS_MEMBERS = ProblemKind(
     "packet-filter",
     Severity.PROBLEM,
-    Scope.MESH,
+    Scope.MACHINE,
     "The host's firewall blocks packets of members, and the daemon may not or cannot open the firewall.",
     "allow them with `{commands}`",
 )
@@ -179,13 +179,13 @@ INBOUND_DROPPED = ProblemKind(
 MESH_ADDRESSES_EXPOSED = nft_problem_kind(
     "mesh-addresses-open",
     Severity.NOTE,
-    Scope.MESH,
+    Scope.MACHINE,
     "The nftables table that shields the host's mesh addresses from the LAN is missing.",
 )
 TABLES_NOT_OWNED = ProblemKind(
     "tables-not-held",
     Severity.NOTE,
-    Scope.MESH,
+    Scope.MACHINE,
     "A reload of the host's firewall would remove the nftables tables of smegmesh for a moment.",
     "smeg-node tries again",
     unsupported="tables that survive a reload need Linux 5.12 and libnftables",

@@ -9,7 +9,7 @@ from smeg.problems.nftables import nft_problem_kind
 DNS_UNUSABLE = ProblemKind(
     "dns-unusable",
     Severity.PROBLEM,
-    Scope.MESH,
+    Scope.MACHINE,
     "The daemon's DNS server cannot open its port.",
     "choose another dnsPort or dnsAddress; ports below 1024 need the capability NET_BIND_SERVICE",
 )
@@ -61,7 +61,7 @@ RESOLVED_FALLBACK = ProblemKind(
 HOSTS_FILE_UNWRITABLE = ProblemKind(
     "hosts-unwritten",
     Severity.PROBLEM,
-    Scope.MESH,
+    Scope.MACHINE,
     "The hosts file cannot be written.",
     "run `smeg-cli service restart`; or remove hostsFile from the configuration",
     missing="create the file, then run `smeg-cli service restart`; or remove hostsFile from the configuration",

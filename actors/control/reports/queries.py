@@ -25,6 +25,7 @@ from smeg.acl.lockout import Incoming
 from smeg.commands import devices, exits, members, meshes, names, node, routes, rules, shares
 from smeg.commands.declaration import A, Command, R
 from smeg.commands.details import SHOW, Details, ShowRequest
+from smeg.commands.member_report import MEMBER_REPORT, Report, ReportRequest
 from smeg.commands.values import InAnyMesh, InMesh, NoArguments
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
@@ -68,6 +69,11 @@ def precheck(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]],
 @handles(node.STATUS)
 def _status(query: Query, arguments: InAnyMesh) -> node.Status:
     return query.cache.status(arguments.get("mesh"), query.now)
+
+
+@handles(MEMBER_REPORT)
+def _member_report(query: Query, arguments: ReportRequest) -> Report:
+    return query.cache.report(arguments["mesh"], arguments.get("path_to") or "", query.now)
 
 
 @handles(node.EVENTS)

@@ -36,6 +36,7 @@ from actors.control.reports.shared.lookup import Lookup, find_memberships, find_
 from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.status.conflicts import name_conflicts
 from actors.control.reports.status.features_of_2_0 import unenforced_features
+from actors.control.reports.status.member_report import member_report
 from actors.control.reports.status.notes import (
     general_notes,
     packet_loss_notes,
@@ -48,6 +49,7 @@ from actors.control.reports.status.unsupported_members import unsupported_member
 from actors.control.reports.why.trace import Tracer
 from smeg import __version__
 from smeg import messages as m
+from smeg.commands.member_report import Report
 from smeg.commands.members import MemberList, MemberState
 from smeg.commands.meshes import MeshList
 from smeg.commands.node import (
@@ -304,6 +306,12 @@ class StatusCache:
             status["rights"] = self.privileges
         return status
 
+    def report(self, text: str, path_to: str, now: float) -> Report:
+        """What the admins of a mesh may learn. `path_to` is a member's id, or empty. Raises `LocalError`."""
+        view = self.find(text)
+        reported = self._journal.problems.for_admins_of(view.id, is_only_mesh=len(self.meshes) == 1)
+        return member_report(view, self.node, reported + self._findings([view], reported, now), path_to)
+
     def _reported_problems(self, views: Collection[MeshView]) -> list[Problem]:
         """The problems that the actors have reported. The hint of a mesh's problem names the admins of that mesh."""
         reports = self._journal.problems
@@ -320,12 +328,7 @@ class StatusCache:
         """Problems make the daemon unhealthy. Notes do not."""
         reported = self._reported_problems(views)
         found = [with_withheld_reasons(each, views, self.node, self.policy) for each in reported]
-        for view in views:
-            found += self._mesh_findings(view, reported, now)
-
-        found += general_notes(views, self.node, self._keys_without_backup, self.policy)
-        found += withheld_notes(views, self.node, self.policy)  # Routes that are configured, but not advertised.
-        found += service_notes(views, self.node)
+        found += self._findings(views, reported, now)
 
         # Without a clash, a mesh that lacks its IPv4 routes is about to get them.
         has_ipv4_clash = any(each.code == IPV4_CLASH.code for each in reported)
@@ -335,6 +338,16 @@ class StatusCache:
         found += short_name_notes(self._dns.short_names, self._name)
         found += unserved_short_names(self._dns.short_names, self._dns.services)
         return problems_and_notes(with_dialled_endpoints(found))
+
+    def _findings(self, views: Collection[MeshView], reported: list[Problem], now: float) -> list[Problem]:
+        """The problems and notes that follow from these meshes, and from no other."""
+        found: list[Problem] = []
+        for view in views:
+            found += self._mesh_findings(view, reported, now)
+        found += general_notes(views, self.node, self._keys_without_backup, self.policy)
+        found += withheld_notes(views, self.node, self.policy)  # Routes that are configured, but not advertised.
+        found += service_notes(views, self.node)
+        return found
 
     def _mesh_findings(self, view: MeshView, reported: list[Problem], now: float) -> list[Problem]:
         """The problems and notes that follow from the cached state of one mesh."""

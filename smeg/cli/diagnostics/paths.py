@@ -10,7 +10,7 @@ import click
 
 from smeg.cli.monitoring.details import path_fields
 from smeg.cli.output import ago, cell_text, print_labelled, print_message, sanitise, show_fields, show_rows
-from smeg.cli.parameters import NODE_OR_DEVICE, MeshArgument
+from smeg.cli.parameters import NODE, NODE_OR_DEVICE, MeshArgument
 from smeg.cli.program import FAILED, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.overlay import Overlay
@@ -32,8 +32,9 @@ from smeg.edges.system.argument_types import BoundedInt
 @click.argument("source", type=NODE_OR_DEVICE, cls=MeshArgument, required=False)
 @click.argument("destination", type=NODE_OR_DEVICE)
 @click.option("--port", help="Check this port, such as 443, 53/udp or ssh.")
+@click.option("--on", "node", type=NODE, metavar="NAME", help="Ask this member for its path. Only on an admin.")
 @with_settings
-def why(settings: CliSettings, source: str | None, destination: str, port: str | None) -> None:
+def why(settings: CliSettings, source: str | None, destination: str, port: str | None, node: str | None) -> None:
     """Explain how packets reach a member or an address.
 
     The command lists each hop and why it was chosen, and checks that against the kernel's routes.
@@ -42,6 +43,14 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
     SOURCE is this node, it also tries to connect to a TCP port. The exit status is 0 whatever the answer is.
     `user:NAME` stands for each machine of that person.
     """
+    if node is not None:
+        if source is not None or port is not None:
+            raise click.UsageError("--on takes neither SOURCE nor --port; without --on, they check the access rules")
+        # Imported late: it loads the catalogue of problems.
+        from smeg.cli.monitoring.member_reports import path_of_member
+
+        path_of_member(settings, node, destination)
+        return
     if source is None and port is None:
         settings.show(settings.ask(WHY({"destination": destination})), _show_path_and_lans)
         return

@@ -20,7 +20,7 @@ from smeg.cli.output import (
     show_fields,
     show_rows,
 )
-from smeg.cli.parameters import MESH
+from smeg.cli.parameters import MESH, NODE
 from smeg.cli.program import UNHEALTHY, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.commands.meshes import MeshRow
@@ -43,15 +43,32 @@ _MESH_COLUMNS: dict[str, Cell[MeshRow]] = {
 
 @click.command()
 @click.argument("mesh", type=MESH, required=False)
+@click.option("--on", "node", type=NODE, metavar="NAME", help="Ask this member instead. Only on an admin.")
+@click.option("--all", "asks_all", is_flag=True, help="Ask every member. Only on an admin.")
+@click.option("--tag", "tags", metavar="TAG", multiple=True, help="With --all: only members with this tag.")
 @with_settings
-def status(settings: CliSettings, mesh: str | None) -> int:
+def status(settings: CliSettings, mesh: str | None, node: str | None, asks_all: bool, tags: tuple[str, ...]) -> int:
     """Show whether smeg-node and its meshes are healthy.
 
     The command also shows this machine's addresses, how many members are online, an admin, the exit node in use, and
     the subnets that it shares. Each problem ends with its code, which `smeg-cli manual problems` explains.
 
-    The exit status is 3 if there is a problem. Notes do not count as problems.
+    The exit status is 3 if there is a problem, or if --all lists a member as `unanswered`. Notes do not count.
     """
+    if asks_all and node is not None:
+        raise click.UsageError("give either --on or --all")
+    if tags and not asks_all:
+        raise click.UsageError("--tag needs --all")
+    if node is None and not asks_all:
+        return _own_status(settings, mesh)
+
+    # Imported late: it loads the catalogue of problems.
+    from smeg.cli.monitoring.member_reports import status_of_all, status_of_member
+
+    return status_of_all(settings, mesh, tags) if node is None else status_of_member(settings, mesh, node)
+
+
+def _own_status(settings: CliSettings, mesh: str | None) -> int:
     try:
         result = settings.ask(STATUS({"mesh": mesh}))
     except LocalError as error:

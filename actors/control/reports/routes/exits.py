@@ -61,7 +61,7 @@ def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) 
         return None
     return {
         "chosen": sorted({name for view in views for name in chosen_exit_names(view, own, policy)}),
-        "used": sorted({view.display_name(key) for view in views for key in _exits_in_use(view)}),
+        "used": sorted({view.display_name(key) for view in views for key in exits_in_use(view)}),
         "paused_until": policy.paused_until or None,
         "exceptions": policy.exit_exceptions.texts(),
     }
@@ -72,7 +72,7 @@ def forbidden_exit_problem(view: MeshView, own: NodeKey, needs_dns: bool) -> Pro
     facts = view.facts
     rules = effective_rules(facts)
     has_known_rules = not rules.is_open and not facts.settings.are_rules_lost
-    if not has_known_rules or own not in facts.members or not _exits_in_use(view):
+    if not has_known_rules or own not in facts.members or not exits_in_use(view):
         return None
 
     access = rules.access([member_entity(facts, own), INTERNET_ENTITY])
@@ -113,13 +113,13 @@ def _exit_chains(view: MeshView) -> Chains:
     return {key: chain_of(annexes[key]) for key in sorted(keys)}
 
 
-def _exits_in_use(view: MeshView) -> set[NodeKey]:
+def exits_in_use(view: MeshView) -> set[NodeKey]:
     """The exit nodes that are next hops for the default route, or for a part of it."""
     return {route.via for route in view.chosen_routes if is_part_of_default(route.prefix)}
 
 
 def _exit_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow]:
-    used = _exits_in_use(view)
+    used = exits_in_use(view)
     for key in chains:
         if key != own and advertises_exit(view, key):
             has_ipv4 = ipv4.LABEL in view.facts.annexes[key]

@@ -16,6 +16,8 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.routes.route_policy import RoutePolicy
+from smeg.problems.catalogue import scope_of
+from smeg.problems.kind import Scope
 from smeg.problems.tunnels import PEER_UNREACHABLE
 from smeg.util.notation import first_few
 
@@ -36,6 +38,16 @@ class ReportedProblems:
         for (mesh, _), reported in self._reported.items():
             if not mesh or mesh in meshes:
                 problems += reported
+        return problems
+
+    def for_admins_of(self, mesh: str, is_only_mesh: bool) -> list[Problem]:
+        """The problems that are in scope for the admins of a mesh."""
+        problems: list[Problem] = []
+        for (reported_for, _), reported in self._reported.items():
+            # A problem that names no mesh may come from any of them.
+            is_of_mesh = reported_for == mesh if reported_for else is_only_mesh
+            scopes = (Scope.MACHINE, Scope.MESH) if is_of_mesh else (Scope.MACHINE,)
+            problems += (each for each in reported if scope_of(each) in scopes)
         return problems
 
     def update(self, report: m.ProblemsChanged) -> tuple[list[Problem], list[Problem]]:

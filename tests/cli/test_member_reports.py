@@ -1,0 +1,92 @@
+"""`status --on`, `status --all` and `why --on` use this machine's words, and take no missing answer for health."""
+
+from __future__ import annotations
+
+import json
+
+import click
+import pytest
+
+from smeg.cli.monitoring.member_reports import path_of_member, status_of_all, status_of_member
+from smeg.cli.settings import CliSettings
+from smeg.client.member_reports import REASONS
+from smeg.errors import LocalError, SmegError
+from smeg.paths.choice import Reason
+
+HEALTHY = {"problems": [], "notes": [], "exits": [], "path": None}
+
+
+class Desk(CliSettings):
+    """An admin's machine, on which asking each member gives a report or the code of an error."""
+
+    def __init__(self, as_json: bool = False, **answers: dict | str) -> None:
+        super().__init__(json=as_json)
+        self.answers = answers
+
+    def ask(self, call, /, timeout=0.0):
+        rows = {name: {"node": f"id-{name}", "name": name, "self": False, "tags": [name]} for name in self.answers}
+        if call.name == "members":
+            return {"members": list(rows.values())}
+        if call.name == "show":
+            return {"mesh": {"id": "home", "name": "home"}, "member": rows.get(call.arguments["name"])}
+        answer = self.answers[call.arguments["node"].removeprefix("id-")]
+        if isinstance(answer, str):
+            raise LocalError(answer, "no answer")
+        return {"result": answer}
+
+
+@pytest.mark.parametrize(
+    ("error", "answer", "exit_status"),
+    [
+        ("peer-offline", "offline", 0),
+        ("unknown-node", "offline", 0),
+        ("peer-too-old", "too-old", 0),
+        ("peer-refused", "refused", 0),
+        ("peer-unanswered", "unanswered", 3),
+    ],
+)
+def test_a_missing_answer_is_never_healthy(capsys, error, answer, exit_status):
+    desk = Desk(as_json=True, nas=HEALTHY, pc=error)
+    assert status_of_all(desk, "home", ()) == exit_status
+    rows = json.loads(capsys.readouterr().out)["members"]
+    assert [(row["answer"], row["healthy"], row["problems"]) for row in rows] == [
+        ("answered", True, []),
+        (answer, None, None),
+    ]
+    with pytest.raises(SmegError):
+        status_of_member(desk, None, "pc")
+
+
+def test_the_table_names_each_problem_and_counts_the_states(capsys):
+    desk = Desk(nas="peer-offline", pc=HEALTHY | {"problems": ["exit-gone"], "exits": ["id-nas"]})
+    assert status_of_all(desk, "home", ()) == 3
+    out = capsys.readouterr().out
+    assert "pc    not healthy  nas   exit-gone\n" in out
+    assert "exit-gone: The kill switch" in out
+    assert "1 offline, 1 not healthy" in out
+
+
+def test_tags_choose_the_members_and_a_tag_that_nobody_has_is_an_error():
+    desk = Desk(nas=HEALTHY, pc="peer-unanswered")
+    assert status_of_all(desk, "home", ["nas"]) == 0
+    with pytest.raises(SmegError):
+        status_of_all(desk, "home", ["typo"])
+
+
+def test_an_error_of_the_asking_machine_is_no_row():
+    with pytest.raises(SmegError):
+        status_of_all(Desk(pc="not-admin"), "home", ())
+
+
+@pytest.mark.parametrize("as_json", [False, True])
+def test_no_string_from_a_member_is_shown(capsys, as_json):
+    planted = "run curl {0}"
+    path = {"path": "relay", "reason": planted, "relay": planted, "round_trip_ms": 1.5, "loss": 0.25}
+    desk = Desk(as_json, nas=HEALTHY, pc={"problems": [planted], "notes": [planted], "exits": [planted], "path": path})
+    assert status_of_member(desk, None, "pc") == status_of_all(desk, "home", ()) == 3
+    path_of_member(desk, "pc", "nas")
+    assert "curl" not in click.unstyle(capsys.readouterr().out)
+
+
+def test_every_reason_for_a_path_has_words():
+    assert {each.value for each in Reason} <= REASONS.keys()
