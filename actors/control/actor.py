@@ -3,8 +3,8 @@
 Read-only commands are answered from the `StatusCache`, a cache of the other actors' latest states, so `status` works
 even while an actor is stuck. The Host actor verifies the answer to `why`; if it does not in time, a note says so.
 `exit-check` goes to `exit_check.py`. Every other command goes to the Node actor as a `Request`, and the `Reply` with
-the same request id goes back to the client. The device commands of an admin on another machine take the same way, once
-the Mesh actor has authenticated them.
+the same request id goes back to the client. The device commands and questions of an admin on another machine take the
+same way, once the Mesh actor has authenticated them.
 
 This actor also logs events and the changes that commands make. It feeds systemd's watchdog, unless an actor is stuck.
 """
@@ -38,9 +38,11 @@ from actors.runtime.wiring import short_name
 from smeg import messages as m
 from smeg.commands.catalogue import find
 from smeg.commands.checking import validate_arguments
+from smeg.commands.devices import ASK_PEER
 from smeg.commands.exits import EXIT_CHECK
 from smeg.commands.node import METRICS, DaemonPrivileges, MetricsText
 from smeg.commands.protocol import Command
+from smeg.commands.questions import QUESTIONS
 from smeg.commands.routes import WHY, Trace
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.config.configuration import Config
@@ -97,6 +99,7 @@ class ControlActor(Actor):
         super().__init__(runtime)
         self._config = config
         self._accepts_admins = config.remote_devices
+        self._answers = config.answers
         node = node_key(keys.identity)
         run_id = runtime.entropy(8).hex()
         self._cache = StatusCache(
@@ -128,6 +131,8 @@ class ControlActor(Actor):
                 if pending := self._forwarded_by_id.pop(message.request_id, None):
                     self._log_change(pending, message)
                     self._reply(pending.client, self._result_or_problem(message, pending))
+            case m.AdminRequest() if message.command in QUESTIONS:
+                return self._handle_question(message, now)
             case m.AdminRequest() if not self._accepts_admins:
                 self._reply(message, _NO_REMOTE_DEVICES)
             case m.AdminRequest():
@@ -143,6 +148,7 @@ class ControlActor(Actor):
                     self._log_event(event)
                 if isinstance(message, m.Reconfigured):
                     self._accepts_admins = message.remote_devices
+                    self._answers = message.answers
                 elif isinstance(message, m.LivenessChanged):
                     leader = node_id(message.leader)[:SHORT_ID_LENGTH] if message.leader else "none"
                     self.runtime.log("debug", "liveness", mesh=message.mesh, pruned=len(message.pruned), leader=leader)
@@ -180,6 +186,19 @@ class ControlActor(Actor):
             self._stuck_actors.act(self._registry.slots, schedule)  # `slots` has each actor's inbox, by kind and mesh.
         if not self._stuck_actors.found:
             self._watchdog.act(schedule)
+
+    def _handle_question(self, request: m.AdminRequest, now: float) -> Iterable[Message]:
+        view = self._cache.meshes.get(request.mesh)
+        if view is None:  # This node has just left the mesh.
+            return []
+        refused = not self._answers.allows(view.id, view.name)
+        if self._cache.askers.note(view.id, request.sender, refused, now):
+            who = {"by": view.display_name(request.sender), "admin": request.arguments["admin"]}
+            self.runtime.log("info", "asked by an admin", mesh=view.name, question=request.command, refused=refused, **who)
+        if refused:
+            self._reply(request, Problem("refused", "", ""))
+            return []
+        return self._handle_request(_Pending(request, Command(request.command, request.arguments), now), Schedule(now))
 
     def _handle_request(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
         try:
@@ -259,7 +278,7 @@ class ControlActor(Actor):
     def _reply(self, client: _Client, answer: Mapping[str, object] | Problem) -> None:
         assert self._server is not None, "begin opened it"
         if isinstance(client, m.AdminRequest):
-            self.emit([response_to(client.mesh, client.sender, client.id, answer)])
+            self.emit([response_to(client.mesh, client.sender, client.id, answer, sealed=client.command in QUESTIONS)])
         else:
             self._server.reply(client, answer)
 
@@ -275,7 +294,8 @@ class ControlActor(Actor):
         command = pending.command
         client = pending.client
         admin = {"by": node_id(client.sender)} if isinstance(client, m.AdminRequest) else {}
-        if find(command.name, command.arguments).effect == "read":
+        is_question = command.name == ASK_PEER.name and command.arguments["name"] in QUESTIONS
+        if is_question or find(command.name, command.arguments).effect == "read":
             return
         if reply.problem is not None:
             # The arguments of a failed command may be anything, such as a key that was pasted by mistake.

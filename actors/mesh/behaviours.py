@@ -19,7 +19,7 @@ from actors.mesh.contacts import StoredContacts
 from actors.mesh.context import Behaviour, MeshContext
 from actors.mesh.devices.device_commands import DeviceCommands
 from actors.mesh.devices.device_expiry import DeviceExpiry
-from actors.mesh.devices.remote_commands import RemoteCommands
+from actors.mesh.remote.commands import RemoteCommands
 from actors.mesh.devices.served_devices import ServedDevices
 from actors.mesh.failure_times import FailureTimes
 from actors.mesh.identity.key_rotation import KeyRotation
@@ -57,7 +57,7 @@ class Behaviours:
         self._codes = PublishedCodes(context)
         served = ServedDevices(context)
         self.devices = DeviceCommands(context, served)
-        self.remote_devices = RemoteCommands(context)
+        self.remote = RemoteCommands(context)
         self.in_order: tuple[Behaviour, ...] = (
             self.renewer,
             OwnCertificate(context, self.role, self.key_rotation),
@@ -75,7 +75,7 @@ class Behaviours:
             DeviceEvictionUpgrade(context),
             DeviceExpiry(context, self.devices.announce),
             served,
-            self.remote_devices,
+            self.remote,
             FailureTimes(context),
             RejoinIfForgotten(context),
             self.contacts,

@@ -80,7 +80,7 @@ class CommandQueue:
             self._context.publisher.require_record()
         # These three commands talk to other members, and send their own replies.
         if command is ASK_PEER:
-            behaviours.remote_devices.begin(request, now)
+            behaviours.remote.begin(request, now)
             return []
         if command is TEST_PORTS:
             return behaviours.role.test_ports(request, now)

@@ -116,7 +116,9 @@ class Mesh(Scheduled):
             case _, m.Received(channel=m.Channel.DIAL_BACK) | m.DialledBack():  # Reachability tests, as in AutoNAT.
                 return self._behaviours.role.handle_dial_back(message, now)
             case State.ACTIVE, m.Received(channel=m.Channel.DEVICES) if message.sender is not None:
-                return self._behaviours.remote_devices.receive(message.sender, message.payload)
+                return self._behaviours.remote.receive(message.sender, message.payload, now)
+            case State.ACTIVE, m.SealedReceived():
+                return self._behaviours.remote.receive(message.member, message.payload, now, sealed=True)
             case State.ACTIVE, m.StoppedForGood():  # An ephemeral member leaves when its daemon shuts down.
                 self._committer.commit(self._behaviours.leaving.leave({"mesh": self._context.mesh}))
             case _, m.Saved():

@@ -156,11 +156,11 @@ class ActorFactory:
 
     def _paths_actor(self, mesh: str) -> PathsActor:
         runtime = self._runtime
-        identity = self._keys.identity
-        environment = self.environment
+        keys = self._keys
+        ml_kem = self.environment.ml_kem
         random = runtime.random(f"paths@{mesh}")
         preshared = self.config.preshared_keys
-        core = Paths(mesh, self._own, identity, random, runtime.wall, runtime.entropy, preshared, environment.ml_kem)
+        core = Paths(mesh, self._own, keys.identity, keys.curve, random, runtime.wall, runtime.entropy, preshared, ml_kem)
         return PathsActor(runtime, mesh, core)
 
     def _mesh_core(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Mesh:

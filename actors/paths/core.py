@@ -7,6 +7,7 @@
 - The two ends of a tunnel in use agree on a preshared key for it (`preshared_keys.py`).
 - A client is asked to leave an *unfit* relay, through which a peer cannot reach it (`decrypting/unfit_relays.py`).
 - Members confirm that they have removed their tunnels to an evicted node (`evictions.py`).
+- An admin's questions and their answers take the same routes, encrypted (`sealing.py`).
 
 The WireGuard device actor reports the state of the tunnels, and applies the result, `PathsChanged`. A peer also
 forwards the negotiation messages between other members, if it could relay their packets.
@@ -26,6 +27,7 @@ from actors.paths.message_router import MessageRouter
 from actors.paths.ml_kem import INSTALLED, MlKem
 from actors.paths.path_messages import WITHOUT_OWN_NUMBER, Kind, PathMessage, forward, read
 from actors.paths.preshared_keys import KeyNegotiator
+from actors.paths.sealing import Sealing
 from actors.paths.silent_members import SilentMembers
 from actors.paths.tcp_fallback import TcpFallback
 from smeg import messages as m
@@ -35,9 +37,11 @@ from smeg.paths.outdated_evidence import OutdatedEvidence
 from smeg.util.core import Message
 from smeg.util.rate_limits import TokenBuckets
 from smeg.util.schedule import Schedule, Scheduled
+from smeg.wire import sealed
 
 MESSAGE_RATE = 50.0
-"""The messages that one member may send or forward to this node per second."""
+"""The messages that one member may send or forward to this node per second. Sealed ones count separately, so
+that they cannot delay path negotiation."""
 MESSAGE_BURST = 200.0
 MAX_RATE_LIMITED_MEMBERS = 1024
 MAX_WAITING = 64
@@ -54,6 +58,7 @@ class Paths(Scheduled):
         mesh: str,
         own: NodeKey,
         identity: Secret,
+        gossip_key: Secret,
         random: Random,
         wall: Callable[[], int],
         entropy: Entropy,
@@ -73,6 +78,8 @@ class Paths(Scheduled):
         self._outdated = OutdatedEvidence()
         self._preshared = KeyNegotiator(self._context, self._router, entropy, preshared, ml_kem)
         self._rate_limits = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, total=None, most=MAX_RATE_LIMITED_MEMBERS)
+        self._sealed_limits = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, total=None, most=MAX_RATE_LIMITED_MEMBERS)
+        self._sealing = Sealing(self._context, gossip_key, entropy)
         self._awaiting_endpoint: list[tuple[PathMessage, bytes]] = []
         """Messages that wait until it is known where their authors' packets come from."""
         self._direct_requests: dict[tuple[NodeKey, NodeKey], int] = {}
@@ -119,6 +126,8 @@ class Paths(Scheduled):
                 return out
             case m.SendTestStep():  # A message of the protocol that diagnoses a failed tunnel.
                 return self._send_by_all_routes(self._router.new_message(Kind.TEST, message.member, message.body))
+            case m.SendSealed():
+                return self._send_sealed(message.member, message.payload)
             case m.InterfaceApplied():
                 self._evictions.interface_peers = message.plan.peers
             case m.Request():
@@ -131,6 +140,16 @@ class Paths(Scheduled):
             case _:
                 self._context.update(message)
         return []
+
+    def _send_sealed(self, to: NodeKey, payload: bytes) -> list[Message]:
+        """If nothing can be sent, the question ends as unanswered."""
+        if to not in self._context.members:
+            return []
+        try:
+            body = self._sealing.seal(to, payload)
+        except RemoteError:
+            return []
+        return self._send_by_all_routes(self._router.new_message(Kind.TEST, to, body))
 
     def _answer_request(self, request: m.Request, now: float) -> list[Message]:
         """Reply which members have applied an eviction. This actor gets no other requests."""
@@ -185,7 +204,8 @@ class Paths(Scheduled):
     def _receive(self, payload: bytes, sender: NodeKey, now: float) -> list[Message]:
         """`sender` is the last hop of the message: its author, or a relay."""
         context = self._context
-        if not self._rate_limits.take(sender, now):
+        limits = self._sealed_limits if sealed.is_sealed(payload) else self._rate_limits
+        if not limits.take(sender, now):
             return []
         try:
             message = read(self._mesh, payload)
@@ -243,6 +263,8 @@ class Paths(Scheduled):
                 self._detours.handle_agreement(message, now)
                 self._direct.handle_agreement(message, now)
                 self._tcp.handle_agreement(message, now)
+            case Kind.TEST if message.body.startswith(sealed.MARK):
+                return self._sealing.receive(message)
             case Kind.TEST:
                 return [m.TestStepReceived(self._mesh, author, message.body)]
             case Kind.RENUMBER:

@@ -47,7 +47,8 @@ class Kind(bytes, Enum):
     KEY = b"k"
     """About the preshared key of the tunnel between the two (see `key_messages.py`)."""
     TEST = b"h"
-    """About a test handshake between the two (see `actors/wireguard_device/diagnosis/steps.py`)."""
+    """About a test handshake between the two (see `actors/wireguard_device/diagnosis/steps.py`), or a sealed
+    payload (see `sealing.py`)."""
     RENUMBER = b"n"
     """Tells the addressee that its sequence numbers are too low. `number` is the highest that was seen."""
 

@@ -9,6 +9,7 @@ from enum import IntEnum
 
 from smeg import messages as m
 from smeg.wire.payloads import PayloadKind
+from smeg.wire.sealed import is_sealed
 
 Outgoing = m.SendMember | m.SendNonMember | m.Spread  # `Spread` goes to several members.
 Gossip = Outgoing | m.Received | m.HeartbeatsReceived
@@ -22,6 +23,8 @@ _REMOVE = b'"kind":"remove"'  # Recognises such a document in a payload without 
 
 
 class Priority(IntEnum):
+    QUESTION = -1
+    """A sealed message between an admin and a member. The admin asks again."""
     ANTI_ENTROPY = 0
     """Safe to drop, because members that still disagree start another round."""
     UPDATE = 1
@@ -45,6 +48,8 @@ def priority_of(message: Gossip) -> Priority:
             return Priority.EVICTION if _REMOVE in message.payload else Priority.UPDATE
         case m.Channel.MEMBERSHIP if kind not in _STATE_TRANSFER:
             return Priority.ANTI_ENTROPY
+        case m.Channel.PATHS if is_sealed(message.payload):
+            return Priority.QUESTION
         case m.Channel.JOIN if not isinstance(message, m.SendNonMember):
             # A member introduces itself again, in case the other member has lost its record.
             return Priority.ANTI_ENTROPY

@@ -230,9 +230,11 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.SaveManifest: (ActorKind.STORE,),
     m.SaveMesh: (ActorKind.STORE,),
     m.SaveOwn: (ActorKind.STORE,),
+    m.SealedReceived: (ActorKind.MESH,),
     m.SelfConfigured: (ActorKind.MESH,),
     m.SendMember: (ActorKind.GOSSIP,),
     m.SendNonMember: (ActorKind.GOSSIP,),
+    m.SendSealed: (ActorKind.PATHS,),
     m.SendTestStep: (ActorKind.PATHS,),  # A step in the diagnosis of a silent tunnel.
     m.SendToKeyHolders: (ActorKind.GOSSIP,),
     m.ServiceChecksWanted: (ActorKind.NODE, ActorKind.PROBER),

@@ -8,7 +8,7 @@ from typing import Generic, NamedTuple, TypeVar
 
 from smeg.client.device_peers import DevicePeer
 from smeg.commands.declaration import Ask, Call, R
-from smeg.commands.questions import OUTCOME_OF_ERROR, Outcome
+from smeg.commands.questions import ASKS_ITSELF, OUTCOME_OF_ERROR, Outcome
 from smeg.errors import Problem, RemoteError, SmegError
 
 T = TypeVar("T")
@@ -35,6 +35,8 @@ def ask_member(ask: Ask, node: str, question: Call[R]) -> Answer[R]:
     try:
         return Answer("answered", DevicePeer(ask, node).ask(question))
     except SmegError as error:
+        if error.problem.code == ASKS_ITSELF:
+            return Answer("answered", ask(question))
         if error.problem.code not in OUTCOME_OF_ERROR:
             raise
         return Answer(OUTCOME_OF_ERROR[error.problem.code], problem=error.problem)

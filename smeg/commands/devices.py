@@ -372,7 +372,7 @@ PEER_POOL = Command(
 class PeerRequest(InMesh):
     node: str
     name: str
-    """The name of one of the `REMOTE_COMMANDS`."""
+    """The name of one of the `REMOTE_COMMANDS` or `QUESTIONS`."""
     arguments: dict[str, Any]
 
 
@@ -381,11 +381,11 @@ class PeerResponse(Changed):
 
 
 ASK_PEER = Command(
-    "ask-peer", PeerRequest, PeerResponse, "Run a device command on a peer. Needs an admin key on this node.",
+    "ask-peer", PeerRequest, PeerResponse, "Run a device command on a peer, or ask a member. Needs an admin key.",
     actor="mesh", effect="create", requires=("documents",), timeout_seconds=40.0,
 )  # fmt: skip
 REMOTE_COMMANDS: tuple[Command[Any, Any], ...] = (
     DEVICE_TEMPLATE, PREPARE_DEVICE, DEVICE_HOST, ADD_DEVICE, RENEW_DEVICE, DISABLE_DEVICE, ENABLE_DEVICE,
     DELETE_DEVICE,
 )  # fmt: skip
-"""All that an admin can ask of another machine."""
+"""With the `QUESTIONS` of `questions.py`, all that an admin can ask of another machine."""

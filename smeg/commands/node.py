@@ -79,6 +79,15 @@ class ServiceInUse(TypedDict):  # A service address, from `name add --served-by`
     """The provider to which this node's connections go. Null if there is none."""
 
 
+class LastQuestion(TypedDict):
+    mesh: str
+    by: str
+    """The name of the admin's machine."""
+    age: float
+    """In seconds."""
+    refused: bool
+
+
 class Status(TypedDict):
     version: str
     node: str
@@ -101,6 +110,8 @@ class Status(TypedDict):
     """The subnets that the problem `containers-blocked` is about."""
     service_addresses: list[ServiceInUse]
     """The services with failover. `shares` has all their providers."""
+    asked: NotRequired[list[LastQuestion]]
+    """For each mesh, the last question of an admin since the daemon started."""
     names: NotRequired[DnsStatus]
     uplink: NotRequired[Uplink]
     """Whether the targets of `exitProbe` answer."""

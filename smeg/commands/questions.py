@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from typing import Literal
 
 QUESTIONS = ("member-report", "connections")
+ASKS_ITSELF = "peer-is-self"
+"""The error of `ask-peer` for a question to this node, which anybody at its control socket can ask directly."""
 Outcome = Literal["answered", "offline", "too-old", "refused", "unanswered"]
 OUTCOME_OF_ERROR: Mapping[str, Outcome] = {
     "peer-offline": "offline",

@@ -13,8 +13,8 @@ if TYPE_CHECKING:  # `smeg-cli ping` does not need the YAML parser.
 
 _USERSPACE_KEYS = "socksPort", "socksUsers"
 _KERNEL_KEYS = (
-    "wireguardProgram", "forwarding", "packetFilter", "dnsResolved", "deviceDns", "publicDns", "remoteDevices",
-    "containerDns", "weight", "exitProbe",
+    "wireguardProgram", "forwarding", "packetFilter", "dnsResolved", "deviceDns", "publicDns", "containerDns",
+    "weight", "exitProbe",
 )  # fmt: skip
 
 

@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from smeg.model.host_setup.hooks import Hooks
 from smeg.model.membership.record_settings import MeshSettings
+from smeg.model.per_mesh_config import AnswerPolicy
 from smeg.model.routes.route_policy import RoutePolicy
 
 
@@ -21,6 +22,7 @@ class Reconfigured(Struct, frozen=True):
     zone: str = "smeg"
     """The DNS zone of all meshes."""
     remote_devices: bool = True
+    answers: AnswerPolicy = AnswerPolicy(general=True, meshes={})
 
 
 class DomainsAccepted(Struct, frozen=True):

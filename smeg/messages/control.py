@@ -39,7 +39,7 @@ class Reply:
 
 
 class AdminRequest(Struct, frozen=True):
-    """A device command that an admin has sent from the member `sender`. It has been authenticated."""
+    """A device command or question that an admin has sent from the member `sender`. It has been authenticated."""
 
     mesh: str
     sender: NodeKey

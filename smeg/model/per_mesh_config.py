@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 SHORT_ID = 12
 """Characters of a mesh id that `smeg-cli list-meshes` shows. They are enough to name the mesh."""
@@ -16,6 +16,17 @@ def entry_for_mesh(settings: Mapping[str, T], mesh: str, name: str) -> T | None:
         return None
     id_prefixes = (mesh[:length] for length in range(len(mesh) - 1, SHORT_ID - 1, -1))
     return next((settings[key] for key in (mesh, name, *id_prefixes) if key in settings), None)
+
+
+class AnswerPolicy(NamedTuple):
+    """Whether this node answers the questions of admins: in general, and by section of the configuration."""
+
+    general: bool
+    meshes: Mapping[str, bool]
+
+    def allows(self, mesh: str, name: str) -> bool:
+        for_mesh = entry_for_mesh(self.meshes, mesh, name)
+        return self.general if for_mesh is None else for_mesh
 
 
 def unmatched_keys(settings: Iterable[str], meshes: Mapping[str, str]) -> list[str]:

@@ -18,6 +18,7 @@ from smeg.acl.in_memory import DryRunRulesTable
 from smeg.acl.services import read_service
 from smeg.cli.main import main
 from smeg.commands.catalogue import find
+from smeg.commands.questions import QUESTIONS
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import wireguard_text
 from smeg.messages.remote_replies import response_to
@@ -88,7 +89,7 @@ class Machine(Member):
 
     def _respond(self, request, answer):
         (console,) = (each for each in self.runtime.actors if isinstance(each, Console))
-        console.emit([response_to(request.mesh, request.sender, request.id, answer)])
+        console.emit([response_to(request.mesh, request.sender, request.id, answer, request.command in QUESTIONS)])
 
     def shows(self, *argv, input=None):
         done = self.cli("--json", *argv, input=input)

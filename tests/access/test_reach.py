@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from actors.control.reports.members.device_files import DeviceFiles
-from actors.mesh.devices.remote_protocol import decode_reply
+from actors.mesh.remote.protocol import decode_reply
 from smeg.acl.services import read_service
 from smeg.api import devices, invitations
 from smeg.api.guests import check_guest
@@ -183,7 +183,7 @@ def test_a_peer_need_not_send_warnings_about_access(world, monkeypatch):
     def decode_as_from_1_9(body):
         return {name: value for name, value in decode_reply(body).items() if name != "access_warnings"}
 
-    monkeypatch.setattr("actors.mesh.devices.remote_protocol.decode_reply", decode_as_from_1_9)
+    monkeypatch.setattr("actors.mesh.remote.protocol.decode_reply", decode_as_from_1_9)
     admin = world.hosts[0]
     assert any("--reach" in each for each in add_phone(admin, "--peer", "nas", "--lasts", "1d")["warnings"])
     admin.renew_device("phone")

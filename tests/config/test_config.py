@@ -78,6 +78,7 @@ def test_every_key_takes_effect() -> None:
         public_dns=(HostPort("192.0.2.53", 53),),
         device_dns=(HostPort("127.0.0.1", 53),),
         remote_devices=False,
+        answer_admins=True,
         proxy=ProxyUrl(Endpoint("proxy.example", 3128)),
         notify=(
             Subscription(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from actors.mesh.devices.remote_protocol import DeviceRequest, RequestVerifier, read_response
+from actors.mesh.remote.protocol import RemoteRequest, RequestVerifier, read_response
 from smeg import messages as m
 from smeg.commands.devices import DEVICE_HOST
 from smeg.commands.protocol import Command, decode_reply, encode_reply, encode_request
@@ -16,7 +16,7 @@ from tests.mesh.worlds import context_of, refusal
 MESH = MadeMesh("remote")
 PEER, SENDER = MESH.founder("peer"), MESH.founder("sender")
 BODY = encode_request(Command("disable-device", {"mesh": "other", "name": "phone", "remote": False, "admin": "x"}))
-REQUEST = DeviceRequest(MESH.id, node_key(SENDER.identity), node_key(PEER.identity), bytes(16), BODY)
+REQUEST = RemoteRequest(MESH.id, node_key(SENDER.identity), node_key(PEER.identity), bytes(16), BODY)
 
 
 @pytest.fixture
@@ -25,7 +25,7 @@ def context():
 
 
 def deliver(verifier, request=REQUEST, nonce=b"", key=MESH.root):
-    return verifier.receive(REQUEST.sender, unpack(request.signed(nonce, key).payload)[1])
+    return verifier.receive(REQUEST.sender, unpack(request.signed(nonce, key).payload)[1], now=0.0)
 
 
 def last_item(messages):

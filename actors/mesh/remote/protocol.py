@@ -1,7 +1,8 @@
-"""Encodes and authenticates the requests by which an admin manages the devices of a peer.
+"""Encodes and authenticates the requests by which an admin manages the devices of a peer, or asks a member a question.
 
 The peer answers a signed request with a nonce. It runs the request when it arrives again, signed with that nonce, which
 works once. So nothing can be replayed, whatever the clocks say. Requests and responses are those of the control socket.
+Device commands use a direct gossip connection. Questions are `sealed`: they pass through peers, and so reach clients.
 """
 
 from __future__ import annotations
@@ -12,40 +13,47 @@ import msgspec
 
 from actors.mesh.context import MeshContext
 from smeg import messages as m
+from smeg.commands.catalogue import find
 from smeg.commands.declaration import Command
 from smeg.commands.devices import REMOTE_COMMANDS
 from smeg.commands.protocol import decode_reply, decode_request
+from smeg.commands.questions import QUESTIONS
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key, sign, verify
 from smeg.errors import LocalError, Problem, RemoteError, SmegError
-from smeg.messages.remote_replies import response_to
+from smeg.messages.remote_replies import addressed, response_to
 from smeg.util.core import Message
+from smeg.util.rate_limits import TokenBucket
 from smeg.wire.payloads import PayloadKind, expect, pack
 
 ID_BYTES = 16
 """The size of a request id, and of a nonce."""
 _MAX_NONCES = 256
+_ANSWERS_PER_SECOND = 10.0
 _SIGNATURE_BYTES = 64
 
 
-class DeviceRequest(NamedTuple):
+class RemoteRequest(NamedTuple):
     mesh: str
     sender: NodeKey
     peer: NodeKey
     id: bytes
     body: bytes
+    sealed: bool = False
 
     def bytes_to_sign(self, nonce: bytes) -> bytes:
         fields = self.mesh.encode(), self.sender, self.peer, self.id, nonce, self.body
         return b"smegmesh/1/device-request\0" + pack(PayloadKind.DEVICE_REQUEST, fields)
 
-    def signed(self, nonce: bytes, admin_key: Secret) -> m.SendMember:
+    def signed(self, nonce: bytes, admin_key: Secret) -> Message:
         items = self.id, nonce, self.body, node_key(admin_key), sign(admin_key, self.bytes_to_sign(nonce))
-        return m.SendMember(self.mesh, m.Channel.DEVICES, self.peer, pack(PayloadKind.DEVICE_REQUEST, items))
+        return addressed(self.mesh, self.peer, pack(PayloadKind.DEVICE_REQUEST, items), self.sealed)
 
 
 def remote_command(name: str) -> Command[Any, Any]:
-    """Raises `LocalError` unless an admin may send this command to a peer."""
+    """Raises `LocalError` unless an admin may send this command to another machine."""
+    if name in QUESTIONS:
+        return find(name, {})
     for command in REMOTE_COMMANDS:
         if command.name == name:
             return command
@@ -70,24 +78,29 @@ class RequestVerifier:
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._nonces: dict[bytes, bytes] = {}  # By request id, the oldest first.
+        self._answers = TokenBucket(_ANSWERS_PER_SECOND, burst=_ANSWERS_PER_SECOND)
 
-    def receive(self, sender: NodeKey, items: list[bytes]) -> list[Message]:
+    def receive(self, sender: NodeKey, items: list[bytes], now: float, sealed: bool = False) -> list[Message]:
         """Raises `RemoteError` if the message is malformed."""
         id_, nonce, body, key, signature = expect(items, ID_BYTES, None, None, KEY_BYTES, _SIGNATURE_BYTES)
         mesh = self._context.mesh
-        request = DeviceRequest(mesh, sender, self._context.directory.own, id_, body)
+        request = RemoteRequest(mesh, sender, self._context.directory.own, id_, body)
         try:
             if not self._is_admin(key) or not verify(key, signature, request.bytes_to_sign(nonce)):
                 raise LocalError("not-an-admin", "no admin has signed the request", "see `smeg-cli admin list` there")
             command = decode_request(body)
             remote_command(command.name)
+            if sealed != (command.name in QUESTIONS):
+                raise LocalError("not-allowed", "questions have to be sealed, and nothing else may be")
         except SmegError as error:
-            return [response_to(mesh, sender, id_, error.problem)]
+            return [response_to(mesh, sender, id_, error.problem, sealed)]
         if not nonce:
-            return [m.SendMember(mesh, m.Channel.DEVICES, sender, self._challenge(id_))]
+            return [addressed(mesh, sender, self._challenge(id_), sealed)]
         if self._nonces.get(id_) != nonce:
             return []
         del self._nonces[id_]
+        if sealed and not self._answers.take(now):  # The admin asks again.
+            return []
         arguments = {**command.arguments, "mesh": mesh, "remote": True, "admin": node_id(NodeKey(key))}
         return [m.AdminRequest(mesh, sender, id_, command.name, arguments)]
 

@@ -1,4 +1,6 @@
-"""Sends an admin's device commands to a peer (`remote_protocol.py`).
+"""Sends an admin's device commands and questions to another machine (`protocol.py`).
+
+A question changes nothing, so it is repeated with a new nonce until it is answered. A device command never is.
 
 A change is confirmed when it has arrived in this node's replica. Only then can this node sign the tags of a new key,
 and move the old key's tags, restriction and rules to it. It still does that if the change arrives after the command has
@@ -18,13 +20,14 @@ from actors.mesh.devices.device_identity import plan_device, sign_new_device
 from actors.mesh.devices.device_names import check_name_is_free
 from actors.mesh.devices.device_renewal import carry_over, check_renewable
 from actors.mesh.devices.peer_choice import find_peer
-from actors.mesh.devices.remote_protocol import ID_BYTES, DeviceRequest, RequestVerifier, read_response, remote_command
+from actors.mesh.remote.protocol import ID_BYTES, RemoteRequest, RequestVerifier, read_response, remote_command
 from actors.mesh.lookup import resolved_tags
 from smeg import messages as m
 from smeg.commands import devices as commands
 from smeg.commands import protocol as control_protocol
 from smeg.commands.checking import validate_arguments
 from smeg.commands.declaration import Command
+from smeg.commands.questions import ASKS_ITSELF, QUESTIONS
 from smeg.documents.keys import NodeKey, Secret, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import LocalError, Problem, suppress_codes
@@ -33,19 +36,30 @@ from smeg.model.devices.device_list import Device, published_devices
 from smeg.model.settings.tags import GUEST, tags_of_device
 from smeg.util.core import Message
 from smeg.util.dns_labels import label_or_text
+from smeg.util.rate_limits import TokenBucket
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 from smeg.wire.payloads import PayloadKind, expect, unpack
+from smeg.wire.versions import is_unsupported, runs_1_9
 
 TIMEOUT_SECONDS = 30.0
+_QUESTION_SECONDS = 20.0
+_SEALED_PER_SECOND = 20.0
+"""A question takes two. A peer with 1.9.0 accepts 50 from each neighbour, which includes the negotiation of paths."""
 _RESEND_SECONDS = 2.0
 _LATE_CHANGE_SECONDS = 24 * 3600.0
+_REASONS = {
+    "not-an-admin": "it does not know this machine as an admin",
+    "mesh-not-ready": "it is still loading the mesh",
+    "reply-too-big": "its answer is too large",
+    "bad-reply": "its answer is malformed",
+}
 
 
 class _Call(Struct):
     """One command in progress. The request is resent until the peer responds, first without and then with a nonce."""
 
-    request: DeviceRequest
+    request: RemoteRequest
     admin_key: Secret
     command: Command[Any, Any]
     arguments: Mapping[str, Any]
@@ -59,6 +73,7 @@ class _Call(Struct):
     """When to send the request next: 0 for at once, None for never."""
     nonce: bytes = b""
     """From the peer's challenge; empty until that has arrived."""
+    is_nonce_used: bool = False
     result: dict[str, Any] | None = None
     """The peer's response, once it has arrived."""
 
@@ -67,18 +82,31 @@ class _Call(Struct):
         return self.command in (commands.ADD_DEVICE, commands.RENEW_DEVICE)
 
 
+def _failed_question(name: str, code: str) -> Problem:
+    """Uses none of the member's words, so that it cannot plant a hint."""
+    if code == "refused":
+        return Problem("peer-refused", f"{name} does not answer admins", "its owner can set `answerAdmins: true`")
+    reason = _REASONS.get(code, "its daemon reports an error")
+    return Problem("peer-unanswered", f"{name} gave no answer: {reason}", "run `smeg-cli status` there")
+
+
 class RemoteCommands(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._verifier = RequestVerifier(context)
         self._calls: dict[bytes, _Call] = {}
+        self._pace = TokenBucket(_SEALED_PER_SECOND, burst=_SEALED_PER_SECOND)
 
     def begin(self, request: m.Request, now: float) -> None:
         """Start an `ask-peer`. Raises `LocalError`."""
         context = self._context
         command = remote_command(request.arguments["name"])
+        is_question = command.name in QUESTIONS
+        peer = find_peer(context, request.arguments["node"])
+        if is_question and peer.key == context.directory.own:
+            raise LocalError(ASKS_ITSELF, "this is the node itself", f"send it `{command.name}` directly")
         _, admin_key = context.authority.admin()
-        peer = self._usable_peer(request.arguments["node"])
+        self._check_can_answer(peer, is_question)
         arguments = validate_arguments(command, request.arguments["arguments"])
         resolved_tags(context, arguments)  # Refuse invalid tags before the peer changes anything.
         for_peer = arguments
@@ -93,7 +121,8 @@ class RemoteCommands(Behaviour):
         if len(body) > MAX_BODY:
             raise LocalError("request-too-big", "the request is too large to send", "shorten its arguments")
 
-        sent = DeviceRequest(context.mesh, context.directory.own, peer.key, context.entropy(ID_BYTES), body)
+        request_id = context.entropy(ID_BYTES)
+        sent = RemoteRequest(context.mesh, context.directory.own, peer.key, request_id, body, sealed=is_question)
         self._calls[sent.id] = _Call(
             request=sent,
             admin_key=admin_key,
@@ -102,16 +131,18 @@ class RemoteCommands(Behaviour):
             peer_name=peer.record.name,
             renewed=renewed,
             reply_to=request.request_id,
-            deadline=now + TIMEOUT_SECONDS,
+            deadline=now + (_QUESTION_SECONDS if is_question else TIMEOUT_SECONDS),
         )
 
-    def _usable_peer(self, text: str) -> Member:
-        peer = find_peer(self._context, text)
+    def _check_can_answer(self, peer: Member, is_question: bool) -> None:
         name = peer.record.name
         if not self._context.directory.is_up(peer.key):
-            hint = "try again when it is back; `smeg-cli device remove` locks out a lost device now"
+            hint = "try again when it is back"
+            if not is_question:
+                hint += "; `smeg-cli device remove` locks out a lost device now"
             raise LocalError("peer-offline", f"the daemon of {name} is offline", hint)
-        return peer
+        if is_question and (runs_1_9(peer.record.protocol) or is_unsupported(peer.record.protocol)):
+            raise LocalError("peer-too-old", f"{name} needs version 2.0.0 to answer", f"upgrade {name}")
 
     def _renewed(self, peer: NodeKey, arguments: Mapping[str, Any]) -> Device:
         old = self._listed(peer, arguments.get("replaces"))
@@ -127,17 +158,17 @@ class RemoteCommands(Behaviour):
     def _listed(self, peer: NodeKey, key: str | None) -> Device | None:
         return next((each for each in self._devices_of(peer) if wireguard_text(each.wireguard) == key), None)
 
-    def receive(self, sender: NodeKey, payload: bytes) -> list[Message]:
+    def receive(self, sender: NodeKey, payload: bytes, now: float, sealed: bool = False) -> list[Message]:
         """Handle another admin's request to this node, or a peer's challenge or response to a request from here."""
         with suppress_codes("malformed"):
             kind, items = unpack(payload)
             if kind is PayloadKind.DEVICE_REQUEST:
-                return self._verifier.receive(sender, items)
+                return self._verifier.receive(sender, items, now, sealed)
 
             body_length = ID_BYTES if kind is PayloadKind.DEVICE_CHALLENGE else None  # None allows any length.
             id_, body = expect(items, ID_BYTES, body_length)
             call = self._calls.get(id_)
-            if call is None or call.request.peer != sender:
+            if call is None or call.request.peer != sender or call.request.sealed != sealed:
                 return []
             # A second nonce would let the peer run the command twice.
             if kind is PayloadKind.DEVICE_CHALLENGE and not call.nonce:
@@ -145,11 +176,20 @@ class RemoteCommands(Behaviour):
                 call.send_at = 0.0
             elif kind is PayloadKind.DEVICE_RESPONSE:
                 answer = read_response(call.command, body)
+                if sealed:
+                    return self._finish_question(call, answer)
                 if isinstance(answer, Problem):
                     return self._fail(call, replace(answer, message=f"on {call.peer_name}: {answer.message}"))
                 call.result = answer
                 call.send_at = None
         return []
+
+    def _finish_question(self, call: _Call, answer: dict[str, Any] | Problem) -> list[Message]:
+        if isinstance(answer, Problem):
+            return self._fail(call, _failed_question(call.peer_name, answer.code))
+        del self._calls[call.request.id]
+        assert call.reply_to is not None, "a question is forgotten when it times out"
+        return [m.Reply(call.reply_to, commands.PeerResponse(result=answer, changed=False))]
 
     def act(self, schedule: Schedule) -> list[Message]:
         out: list[Message] = []
@@ -160,9 +200,19 @@ class RemoteCommands(Behaviour):
             elif schedule.is_due(call.deadline):
                 out += self._time_out(call, schedule.now)
             elif schedule.is_due(call.send_at):
-                call.send_at = schedule.now + _RESEND_SECONDS
-                out.append(call.request.signed(call.nonce, call.admin_key))
+                out += self._send(call, schedule.now)
         return out
+
+    def _send(self, call: _Call, now: float) -> list[Message]:
+        if call.request.sealed:
+            if not self._pace.take(now):
+                call.send_at = now + 1 / _SEALED_PER_SECOND
+                return []
+            if call.is_nonce_used:  # The request or its answer was lost.
+                call.nonce = b""
+            call.is_nonce_used = bool(call.nonce)
+        call.send_at = now + _RESEND_SECONDS
+        return [call.request.signed(call.nonce, call.admin_key)]
 
     def _has_arrived(self, call: _Call) -> bool:
         """Whether this node's replica shows the effect of the command."""
