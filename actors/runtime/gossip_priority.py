@@ -23,14 +23,14 @@ _REMOVE = b'"kind":"remove"'  # Recognises such a document in a payload without 
 
 
 class Priority(IntEnum):
-    QUESTION = -1
+    QUESTION = 0
     """A sealed message between an admin and a member. The admin asks again."""
-    ANTI_ENTROPY = 0
+    ANTI_ENTROPY = 1
     """Safe to drop, because members that still disagree start another round."""
-    UPDATE = 1
-    EVICTION = 2
+    UPDATE = 2
+    EVICTION = 3
     """Documents of the type REMOVE: evictions, leaves and other changes that admins sign."""
-    LIVENESS = 3
+    LIVENESS = 4
     """A heartbeat, a ping or a pong. A newer message of the same kind supersedes it."""
 
 

@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+import zlib
 from contextlib import suppress
 from itertools import count
 
+from nacl.secret import SecretBox
+
 from actors.gossip.edges import frames
 from actors.heartbeat.member_states import MemberState, StateUpdate
+from actors.mesh.remote.protocol import RemoteRequest
 from actors.paths import path_messages
 from actors.wireguard_device.diagnosis import steps
+from smeg.commands.protocol import Command, encode_reply, encode_request
 from smeg.documents import signing
 from smeg.documents.annex_readers import READERS
-from smeg.documents.keys import SIGNATURE_BYTES, sign
+from smeg.documents.keys import SIGNATURE_BYTES, possession_proof, sign, x25519_public
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
 from smeg.messages import Channel
+from smeg.wire import sealed
 from smeg.wire.heartbeat import HeartbeatMessage
 from smeg.wire.payloads import PayloadKind, pack, unpack
 from tests.fuzzing.target import Target, choose, choosing
@@ -94,6 +100,36 @@ class PathMessages(_FromMember):
             self.next_mesh().send(Channel.PATHS, payload, 0.05)
             return True
         return False
+
+
+class Sealed(_FromMember):
+    """An input is what a sealed message has inside its encryption: a compressed payload."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._numbers = count(2**60)
+
+    def examples(self):
+        liar, victim = self.mesh.hosts
+        body = encode_request(Command("member-report", {}))
+        request = RemoteRequest(self.mesh.mesh, liar.key, victim.key, bytes(16), body, sealed=True)
+        yield zlib.compress(request.signed(b"", liar.identity).payload, level=0)
+        yield zlib.compress(pack(PayloadKind.DEVICE_CHALLENGE, (bytes(16), bytes(16))), level=0)
+        yield zlib.compress(pack(PayloadKind.DEVICE_RESPONSE, (bytes(16), encode_reply({}))))
+
+    def feed(self, data):
+        mesh = self.next_mesh()
+        liar, victim = mesh.hosts
+        purpose = b"smegmesh/1/sealed\0" + mesh.mesh.encode() + liar.key + victim.key
+        key = possession_proof(liar.curve, x25519_public(victim.curve), purpose)
+        body = sealed.MARK + SecretBox(key).encrypt(data, bytes(sealed.NONCE_BYTES))
+        try:
+            sealed.unseal(key, body)
+        except RemoteError:
+            return False
+        message = path_messages.PathMessage(path_messages.Kind.TEST, liar.key, victim.key, next(self._numbers), body=body)
+        mesh.send(Channel.PATHS, path_messages.write(mesh.mesh, message, liar.identity), 0.05)
+        return True
 
 
 class Documents(_FromMember):

@@ -6,6 +6,7 @@ TARGETS = {
     "connection": connections.Connection,
     "gossip": members.Gossip,
     "paths": members.PathMessages,
+    "sealed": members.Sealed,
     "documents": members.Documents,
     "annexes": members.Annexes,
     "dns": names.Dns,

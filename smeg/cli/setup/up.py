@@ -60,8 +60,8 @@ from smeg.util.public_addresses import is_public
 
 _HEADLINES = {"made": "This machine has created", "joined": "This machine has joined"}
 _ADMINS_MAY_ASK = (
-    "the admins can see this machine's problem codes, paths and incoming connections in this mesh; "
-    "`answerAdmins: false` in its configuration refuses that"
+    "the admins can see this machine's problem codes, paths and incoming connections in this mesh, "
+    "unless its configuration has `answerAdmins: false`"
 )
 
 
@@ -342,7 +342,7 @@ def _show_hints(result: _Result, ask: Ask) -> None:
     for mesh_id in result["alone"]:
         leave = f"smeg-cli leave-mesh {mesh_id[:SHORT_ID_LENGTH]}"
         report("hint", f"this machine is also in a mesh without other members; `{leave}` removes it from that one")
-    if result.get("did") == "joined" and load_config(None).answers.allows(result["mesh"]["id"], result["mesh"]["name"]):
+    if result.get("did") == "joined":
         report("note", _ADMINS_MAY_ASK)
     if not result["at_boot"]:
         report("hint", NO_AUTOSTART_HINT)

@@ -1,0 +1,161 @@
+"""An admin's questions in the simulator: who gets an answer, what survives loss, and how long asking everybody takes."""
+
+from collections import Counter
+
+import pytest
+
+from actors.mesh.authority import Authority
+from actors.runtime.address import ActorKind
+from scenarios.simulated.population import populate
+from scenarios.simulated.simulated_host import SimulatedHost
+from smeg import messages as m
+from smeg.client.questions import MAX_OPEN_QUESTIONS
+from smeg.documents.addresses import node_id
+from smeg.errors import Problem
+from smeg.messages.remote_replies import response_to
+from tests.mesh.worlds import UntracedWorld
+
+pytestmark = pytest.mark.slow
+
+QUESTION = {"mesh": "demo", "name": "member-report", "arguments": {"mesh": "demo"}}
+REPORT = {"problems": [], "notes": [], "exits": [], "path": None}
+
+
+class Member(SimulatedHost):
+    """Its console takes the Control actor's part. It gives its `answers` in turn, where None is lost, and then `REPORT`."""
+
+    def __init__(self, world, number):
+        super().__init__(world, number, f"host{number}", lambda *_: None, None)
+        self.answers, self.asked = [], 0
+
+    def on_message(self, message):
+        if not isinstance(message, m.AdminRequest):
+            return super().on_message(message)
+        self.asked += 1
+        if (answer := self.answers.pop(0) if self.answers else REPORT) is not None:
+            (console,) = self.actors(ActorKind.CONTROL)
+            console.emit([response_to(message.mesh, message.sender, message.id, answer, sealed=True)])
+        return None
+
+    def question(self, member):
+        replies = []
+        self.request(replies.append, "ask-peer", node=node_id(member.key), **QUESTION)
+        assert self.world.run(21, lambda: bool(replies))
+        return replies[0].problem or replies[0].result["result"]
+
+
+class Fleet(UntracedWorld):
+    """The first hosts are peers, and the others clients. The last one is an admin, like the founder."""
+
+    def __init__(self, size=6, peers=3):
+        super().__init__(1, size)
+        self.founder, *_, self.laptop, self.desk = self.hosts
+        self.mesh = populate(self, self.hosts, clients=self.hosts[peers:])
+        self.start()
+        self.run(10)
+        self.founder.request(lambda _: None, "admin-add", mesh="demo", node=self.desk.name)
+        self.run(10)
+
+    def make_host(self, number):
+        return Member(self, number)
+
+    def ask_all(self):
+        """Like `status --all`. Returns the list to which the replies are added."""
+        replies, waiting = [], self.hosts[:-1]
+
+        def ask_next(*reply):
+            replies.extend(reply)
+            if waiting:
+                self.desk.request(ask_next, "ask-peer", node=node_id(waiting.pop().key), **QUESTION)
+
+        for _ in range(MAX_OPEN_QUESTIONS):
+            ask_next()
+        return replies
+
+    def detection_time(self, victim):
+        began = self.runtime.time
+        victim.lose_power()
+        assert self.run(120, lambda: victim.key in self.founder.mesh_views[self.mesh].silent)
+        return self.runtime.time - began
+
+
+def test_a_client_asks_a_client_once_although_its_peers_send_copies():
+    fleet = Fleet()
+    assert fleet.desk.question(fleet.laptop) == REPORT
+    fleet.run(5)
+    assert fleet.laptop.asked == 1
+
+
+def test_a_question_is_repeated_until_it_is_answered_or_times_out():
+    fleet = Fleet()
+    fleet.laptop.answers = [None] * 3
+    assert fleet.desk.question(fleet.laptop) == REPORT
+    fleet.laptop.answers = [None] * 20
+    assert fleet.desk.question(fleet.laptop).code == "peer-unanswered"
+
+
+@pytest.mark.parametrize(
+    ("answer", "code"),
+    [
+        (Problem("refused", "planted", "planted"), "peer-refused"),
+        (Problem("planted", "planted", "planted"), "peer-unanswered"),
+        ({**REPORT, "path": {"kind": "planted"}}, "peer-unanswered"),
+        ({**REPORT, "notes": ["planted"] * 10_000}, "peer-unanswered"),
+    ],
+)
+def test_a_failure_has_none_of_the_members_words(answer, code):
+    fleet = Fleet()
+    fleet.laptop.answers = [answer]
+    problem = fleet.desk.question(fleet.laptop)
+    assert problem.code == code
+    assert "planted" not in repr(problem)
+
+
+def test_offline_members_and_those_with_1_9_are_not_asked():
+    fleet = Fleet()
+    fleet.laptop.kill_daemon()
+    fleet.run(60)
+    assert fleet.desk.question(fleet.laptop).code == "peer-offline"
+    fleet.laptop.arguments = {"protocol": 12, "role": "client"}
+    fleet.laptop.start_daemon()
+    fleet.run(30)
+    assert fleet.desk.question(fleet.laptop).code == "peer-too-old"
+
+
+def test_a_removed_admin_and_a_plain_member_get_no_answer_even_with_a_changed_daemon(monkeypatch):
+    fleet = Fleet()
+    plain = fleet.hosts[1]
+    assert fleet.desk.question(fleet.laptop) == REPORT
+    fleet.founder.request(lambda _: None, "admin-remove", mesh="demo", node=fleet.desk.name)
+    fleet.run(10)
+    assert [host.question(fleet.laptop).code for host in (fleet.desk, plain)] == ["not-an-admin"] * 2
+
+    monkeypatch.setattr(Authority, "admin", lambda authority: (None, authority._identity))
+    for host in (fleet.desk, plain):
+        assert "does not know this machine as an admin" in host.question(fleet.laptop).message
+    assert fleet.laptop.asked == 1
+
+
+def test_asking_30_members_takes_under_5_seconds():
+    fleet = Fleet(30)
+    replies = fleet.ask_all()
+    assert fleet.run(5, lambda: len(replies) == 29)
+    assert not any(reply.problem for reply in replies)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("size", [300, 3000])
+def test_asking_everybody_takes_6_minutes_for_3000_and_delays_no_failure_detection(size):
+    fleet = Fleet(size, peers=size // 50)
+    relay = fleet.desk.mesh_views[fleet.mesh].members[fleet.desk.key].record.via[0]
+    first, second, *_ = (host for host in fleet.hosts[1:] if host.key != relay)
+    when_idle = fleet.detection_time(first)
+
+    deadline = fleet.runtime.time + max(360 * size / 3000, 60)
+    replies = fleet.ask_all()
+    fleet.run(5)
+    assert fleet.detection_time(second) <= when_idle + 1
+    assert fleet.run(deadline - fleet.runtime.time, lambda: len(replies) == size - 1)
+    outcomes = Counter(reply.problem and reply.problem.code for reply in replies)
+    assert outcomes[None] == size - 3, outcomes
+    assert fleet.founder.mesh_views[fleet.mesh].silent == {first.key, second.key}
