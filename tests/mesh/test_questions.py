@@ -1,7 +1,5 @@
 """An admin's questions in the simulator: who gets an answer, what survives loss, and how long asking everybody takes."""
 
-from collections import Counter
-
 import pytest
 
 from actors.mesh.authority import Authority
@@ -13,6 +11,7 @@ from smeg.client.questions import MAX_OPEN_QUESTIONS
 from smeg.documents.addresses import node_id
 from smeg.errors import Problem
 from smeg.messages.remote_replies import response_to
+from smeg.model.routes.route_policy import RoutePolicy
 from tests.mesh.worlds import UntracedWorld
 
 pytestmark = pytest.mark.slow
@@ -47,11 +46,12 @@ class Member(SimulatedHost):
 class Fleet(UntracedWorld):
     """The first hosts are peers, and the others clients. The last one is an admin, like the founder."""
 
-    def __init__(self, size=6, peers=3):
-        super().__init__(1, size)
+    def __init__(self, size=6, peers=3, **settings):
+        super().__init__(1, size, routes=RoutePolicy(), **settings)
         self.founder, *_, self.laptop, self.desk = self.hosts
         self.mesh = populate(self, self.hosts, clients=self.hosts[peers:])
-        self.start()
+        for number, host in enumerate(self.hosts):
+            host.start(role="peer" if number < peers else "client")
         self.run(10)
         self.founder.request(lambda _: None, "admin-add", mesh="demo", node=self.desk.name)
         self.run(10)
@@ -59,9 +59,9 @@ class Fleet(UntracedWorld):
     def make_host(self, number):
         return Member(self, number)
 
-    def ask_all(self):
+    def ask_all(self, members):
         """Like `status --all`. Returns the list to which the replies are added."""
-        replies, waiting = [], self.hosts[:-1]
+        replies, waiting = [], list(members)
 
         def ask_next(*reply):
             replies.extend(reply)
@@ -138,24 +138,35 @@ def test_a_removed_admin_and_a_plain_member_get_no_answer_even_with_a_changed_da
 
 def test_asking_30_members_takes_under_5_seconds():
     fleet = Fleet(30)
-    replies = fleet.ask_all()
+    replies = fleet.ask_all(fleet.hosts[:-1])
     assert fleet.run(5, lambda: len(replies) == 29)
     assert not any(reply.problem for reply in replies)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("size", [300, 3000])
-def test_asking_everybody_takes_6_minutes_for_3000_and_delays_no_failure_detection(size):
-    fleet = Fleet(size, peers=size // 50)
-    relay = fleet.desk.mesh_views[fleet.mesh].members[fleet.desk.key].record.via[0]
-    first, second, *_ = (host for host in fleet.hosts[1:] if host.key != relay)
-    when_idle = fleet.detection_time(first)
+def test_asking_at_the_full_rate_delays_no_failure_detection():
+    """The rate is the same in a mesh of any size. A client whose relay fails cannot answer until it has another."""
+    times = []
+    for rounds in (0, 100):
+        fleet = Fleet(30, peers=5)
+        members = fleet.desk.mesh_views[fleet.mesh].members
+        victim = next(host for host in fleet.hosts[1:] if host.key not in members[fleet.desk.key].record.via)
+        others = [host for host in fleet.hosts[:-1] if victim.key not in (host.key, *members[host.key].record.via)]
+        replies = fleet.ask_all(others * rounds)
+        fleet.run(5)
+        times.append(fleet.detection_time(victim))
+        assert len(replies) >= rounds
+        assert not any(reply.problem for reply in replies)
+        assert fleet.founder.mesh_views[fleet.mesh].silent == {victim.key}
+    idle, asking = times
+    assert asking <= idle + 1
 
-    deadline = fleet.runtime.time + max(360 * size / 3000, 60)
-    replies = fleet.ask_all()
-    fleet.run(5)
-    assert fleet.detection_time(second) <= when_idle + 1
-    assert fleet.run(deadline - fleet.runtime.time, lambda: len(replies) == size - 1)
-    outcomes = Counter(reply.problem and reply.problem.code for reply in replies)
-    assert outcomes[None] == size - 3, outcomes
-    assert fleet.founder.mesh_views[fleet.mesh].silent == {first.key, second.key}
+
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+def test_asking_3000_members_takes_under_6_minutes():
+    # Simulating the usual heartbeats of so many would take most of the time.
+    fleet = Fleet(3000, peers=30, heartbeat_interval=600.0, repair_interval=3600.0, fast_detection=False)
+    replies = fleet.ask_all(fleet.hosts[:-1])
+    assert fleet.run(360, lambda: len(replies) == 2999)
+    assert not any(reply.problem for reply in replies)

@@ -28,6 +28,7 @@ from smeg.commands import protocol as control_protocol
 from smeg.commands.checking import validate_arguments
 from smeg.commands.declaration import Command
 from smeg.commands.questions import ASKS_ITSELF, QUESTIONS
+from smeg.documents.addresses import NODE_ID_LENGTH, lowest_key_with_id
 from smeg.documents.keys import NodeKey, Secret, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import LocalError, Problem, suppress_codes
@@ -102,7 +103,7 @@ class RemoteCommands(Behaviour):
         context = self._context
         command = remote_command(request.arguments["name"])
         is_question = command.name in QUESTIONS
-        peer = find_peer(context, request.arguments["node"])
+        peer = self._find_member(request.arguments["node"])
         if is_question and peer.key == context.directory.own:
             raise LocalError(ASKS_ITSELF, "this is the node itself", f"send it `{command.name}` directly")
         _, admin_key = context.authority.admin()
@@ -133,6 +134,12 @@ class RemoteCommands(Behaviour):
             reply_to=request.request_id,
             deadline=now + (_QUESTION_SECONDS if is_question else TIMEOUT_SECONDS),
         )
+
+    def _find_member(self, text: str) -> Member:
+        """`find_peer` indexes all names, which is too slow to repeat for each of thousands of members."""
+        key = lowest_key_with_id(text) if len(text) == NODE_ID_LENGTH else None
+        member = self._context.directory.members.get(NodeKey(key)) if key else None
+        return member or find_peer(self._context, text)
 
     def _check_can_answer(self, peer: Member, is_question: bool) -> None:
         name = peer.record.name
