@@ -194,7 +194,9 @@ class ControlActor(Actor):
         refused = not self._answers.allows(view.id, view.name)
         if self._cache.askers.note(view.id, request.sender, refused, now):
             who = {"by": view.display_name(request.sender), "admin": request.arguments["admin"]}
-            self.runtime.log("info", "asked by an admin", mesh=view.name, question=request.command, refused=refused, **who)
+            self.runtime.log(
+                "info", "asked by an admin", mesh=view.name, question=request.command, refused=refused, **who
+            )
         if refused:
             self._reply(request, Problem("refused", "", ""))
             return []

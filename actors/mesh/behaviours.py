@@ -19,7 +19,6 @@ from actors.mesh.contacts import StoredContacts
 from actors.mesh.context import Behaviour, MeshContext
 from actors.mesh.devices.device_commands import DeviceCommands
 from actors.mesh.devices.device_expiry import DeviceExpiry
-from actors.mesh.remote.commands import RemoteCommands
 from actors.mesh.devices.served_devices import ServedDevices
 from actors.mesh.failure_times import FailureTimes
 from actors.mesh.identity.key_rotation import KeyRotation
@@ -31,6 +30,7 @@ from actors.mesh.identity.reflectors import ReflectorChoice
 from actors.mesh.leaving import LeaveCommands
 from actors.mesh.published_codes import PublishedCodes
 from actors.mesh.rejoining import RejoinIfForgotten
+from actors.mesh.remote.commands import RemoteCommands
 from smeg.crdt.persisted_state import PersistedState
 from smeg.model.membership.record_settings import MeshSettings
 

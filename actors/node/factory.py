@@ -160,7 +160,9 @@ class ActorFactory:
         ml_kem = self.environment.ml_kem
         random = runtime.random(f"paths@{mesh}")
         preshared = self.config.preshared_keys
-        core = Paths(mesh, self._own, keys.identity, keys.curve, random, runtime.wall, runtime.entropy, preshared, ml_kem)
+        core = Paths(
+            mesh, self._own, keys.identity, keys.curve, random, runtime.wall, runtime.entropy, preshared, ml_kem
+        )
         return PathsActor(runtime, mesh, core)
 
     def _mesh_core(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Mesh:

@@ -141,7 +141,9 @@ class ReloadHandler:
 
         self._supervisor.tell(_HOST_ACTOR, m.HostConfigured(host_settings(config)))
         out: list[Message] = [
-            m.Reconfigured(config.name, config.keep_alive_wg, config.routes, config.dns_zone, config.remote_devices, config.answers)
+            m.Reconfigured(
+                config.name, config.keep_alive_wg, config.routes, config.dns_zone, config.remote_devices, config.answers
+            )
         ]
         out.append(m.ListenAt(*config.gossip_endpoint))
         for entry in self.meshes.values():

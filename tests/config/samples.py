@@ -36,6 +36,7 @@ dnsUpstream: [192.0.2.53, "[::1]:5335"]
 deviceDns: 127.0.0.1
 publicDns: 192.0.2.53
 remoteDevices: false
+answerAdmins: true
 socksPort: 1055
 socksUsers: [0, 1000]
 localForward: 5432:db:5432
@@ -111,6 +112,7 @@ WRONG = {
     "deviceDns": "pi.hole",
     "publicDns": "dns.example",
     "remoteDevices": "admins",
+    "answerAdmins": "some",
     "socksPort": "0",
     "socksUsers": "root",
     "localForward": "db:5432",

@@ -127,7 +127,9 @@ class Sealed(_FromMember):
             sealed.unseal(key, body)
         except RemoteError:
             return False
-        message = path_messages.PathMessage(path_messages.Kind.TEST, liar.key, victim.key, next(self._numbers), body=body)
+        message = path_messages.PathMessage(
+            path_messages.Kind.TEST, liar.key, victim.key, next(self._numbers), body=body
+        )
         mesh.send(Channel.PATHS, path_messages.write(mesh.mesh, message, liar.identity), 0.05)
         return True
 

@@ -1,4 +1,4 @@
-"""An admin's questions in the simulator: who gets an answer, what survives loss, and how long asking everybody takes."""
+"""An admin's questions in the simulator: who gets an answer, what survives loss, and how long it takes."""
 
 import pytest
 
@@ -21,7 +21,7 @@ REPORT = {"problems": [], "notes": [], "exits": [], "path": None}
 
 
 class Member(SimulatedHost):
-    """Its console takes the Control actor's part. It gives its `answers` in turn, where None is lost, and then `REPORT`."""
+    """Its console takes the Control actor's part. It gives its `answers` (None is lost), then `REPORT`."""
 
     def __init__(self, world, number):
         super().__init__(world, number, f"host{number}", lambda *_: None, None)

@@ -48,7 +48,15 @@ class End:
         until its interface is ready."""
         couple, node, random = self.couple, self.node, Random(self.couple.random.random())
         self.core = Paths(
-            MESH.id, node.key, node.identity, node.identity, random, couple.wall, random.randbytes, self.preshared, self.ml_kem
+            MESH.id,
+            node.key,
+            node.identity,
+            node.identity,
+            random,
+            couple.wall,
+            random.randbytes,
+            self.preshared,
+            self.ml_kem,
         )
         self._applied = 0
         self.send(m.MembersChanged(MESH.id, couple.members))

@@ -34,6 +34,7 @@ from actors.control.reports.routes.service_addresses import service_notes, servi
 from actors.control.reports.routes.withheld_offers import with_withheld_reasons, withheld_notes
 from actors.control.reports.shared.lookup import Lookup, find_memberships, find_mesh
 from actors.control.reports.shared.mesh_view import MeshView
+from actors.control.reports.status.askers import Askers
 from actors.control.reports.status.conflicts import name_conflicts
 from actors.control.reports.status.features_of_2_0 import unenforced_features
 from actors.control.reports.status.member_report import member_report
@@ -117,6 +118,7 @@ class StatusCache:
         self._metrics_served: m.MetricsServed | None = None
         self._gossip_port = 0
         self._keys_without_backup = m.KeysWithoutBackup(frozenset())
+        self.askers = Askers()
         self._journal = Journal(run)
         self._counters = EventCounters()
 
@@ -296,6 +298,8 @@ class StatusCache:
             served = list(server.endpoints)
             zones = list(server.zones)
             status["names"] = DnsStatus(served=served, zones=zones, queries=server.asked, dropped=server.dropped)
+        if asked := self.askers.rows(views, now):
+            status["asked"] = asked
         if self._uplink is not None:
             status["uplink"] = {"reached": self._uplink.reached}
         if self.userspace is not None:

@@ -20,8 +20,8 @@ from actors.mesh.devices.device_identity import plan_device, sign_new_device
 from actors.mesh.devices.device_names import check_name_is_free
 from actors.mesh.devices.device_renewal import carry_over, check_renewable
 from actors.mesh.devices.peer_choice import find_peer
-from actors.mesh.remote.protocol import ID_BYTES, RemoteRequest, RequestVerifier, read_response, remote_command
 from actors.mesh.lookup import resolved_tags
+from actors.mesh.remote.protocol import ID_BYTES, RemoteRequest, RequestVerifier, read_response, remote_command
 from smeg import messages as m
 from smeg.commands import devices as commands
 from smeg.commands import protocol as control_protocol

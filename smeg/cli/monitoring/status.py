@@ -9,6 +9,7 @@ import click
 
 from smeg.cli.output import (
     Cell,
+    ago,
     cell_text,
     duration_cell,
     exceptions_text,
@@ -152,6 +153,9 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
         yield label, text
     for service in result["service_addresses"]:
         yield "service", _service_text(service)
+    for question in result.get("asked", ()):
+        text = f"by {cell_text(question, 'by')} in {cell_text(question, 'mesh')}, {ago(question['age'])}"
+        yield "asked", f"{text} (refused)" if question["refused"] else text
 
 
 def _service_text(service: ServiceInUse) -> str:
