@@ -10,6 +10,7 @@ import pytest
 from scenarios.real.hosts import Host, World
 from tests.daemons.fresh import fresh
 from tests.daemons.typing_up import cli
+from tests.helpers.holders import ruleset_without_logs
 from tests.helpers.nodes import ask_daemon, make_world, wait_for
 
 pytestmark = pytest.mark.long
@@ -27,7 +28,7 @@ def world() -> Iterator[World]:
 
 def filters(host: Host) -> str:
     """The connections that the table of the rules allows."""
-    table = host.run(["nft", "list", "ruleset"]).stdout
+    table = ruleset_without_logs(host)
     return "8080" if " 8080 " in table else "nothing" if "chain refused" in table else "everything"
 
 

@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from scenarios.real.hosts import Host
+from tests.helpers.holders import ruleset_without_logs
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, all_at_once, left_over, make_world, wait_for
 
@@ -49,7 +50,7 @@ def test_a_neighbour_reaches_no_mesh_address_but_members_and_the_office_do() -> 
 
         def guarded() -> set[str]:
             """The meshes in which the address of this host is guarded."""
-            rules = a.host.run(["nft", "list", "ruleset"]).stdout
+            rules = ruleset_without_logs(a.host)
             return {mesh for mesh, address in own.items() if address in rules}
 
         wait_for("members read it", only_members_and_the_office_read_it, 30)

@@ -35,6 +35,7 @@ from tests.daemons.providers import (
     wait_for_offers,
 )
 from tests.daemons.unprivileged import Unprivileged
+from tests.helpers.holders import ruleset_without_logs
 from tests.helpers.left_out import need
 from tests.helpers.nodes import (
     Node,
@@ -54,10 +55,6 @@ allow:
   - {from: [laptop, old, user, phone], to: 'site:wiki'}
   - {from: hub, to: [web1, web2]}
 """
-
-
-def ruleset(node):
-    return node.host.run(["nft", "list", "ruleset"]).stdout
 
 
 def add_service(admin, mesh, *providers):
@@ -162,7 +159,7 @@ class Town:
         self.phone.scan(self.hub, "home")
         self.hub.cli_in_process("rules", "apply", "-", "--yes", input=RULES)
         for each in self.providers:
-            wait_for("the ACL is in force", lambda each=each: "chain towards" in ruleset(each), 30)
+            wait_for("the ACL is in force", lambda each=each: "chain towards" in ruleset_without_logs(each.host), 30)
         self.callers = self._start_callers()
 
     def _put_nginx_in_container(self, provider):
@@ -341,7 +338,7 @@ def test_a_provider_in_two_meshes_has_a_separate_service_in_each(town):
 
     colleague.cli_in_process("name", "remove", "work", "wiki")
     wait_for_offers(colleague, "work")
-    wait_for("the translation ends", lambda: at_work not in ruleset(town.web1), 20)
+    wait_for("the translation ends", lambda: at_work not in ruleset_without_logs(town.web1.host), 20)
     assert ask(town.laptop.host, town.address) == "web1"
 
 

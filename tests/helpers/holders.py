@@ -4,7 +4,14 @@ from __future__ import annotations
 
 from actors.host.edges.table_holder import parse_copy_name
 from scenarios.real.hosts import Host
+from smeg.acl.log_table import TABLE_PREFIX
 from tests.helpers.nodes import wait_for
+
+
+def ruleset_without_logs(host: Host) -> str:
+    """The connection logs also name addresses and ports that no rule has."""
+    tables = host.run(["nft", "list", "ruleset"]).stdout.split("table inet ")
+    return "table inet ".join(each for each in tables if not each.startswith(TABLE_PREFIX))
 
 
 def remove_all_tables(host: Host) -> None:

@@ -1,4 +1,5 @@
 """Measures how long a member of a large mesh needs to enforce rules, and what they cost its connections.
+`recording` measures the same for the connection log.
 
 The mesh has 100 groups of 5, 50 or 300 members, and 200 rules, each of which lets a group reach a port of all members.
 """
@@ -10,12 +11,13 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from ipaddress import IPv6Network
 from random import Random
-from statistics import median
+from statistics import median, quantiles
 
 import orjson
 
 from scenarios.real.hosts import Host, World
 from smeg.acl.entities import INTERNET_ENTITY, Entity, Kind
+from smeg.acl.log_table import TABLE_PREFIX
 from smeg.acl.nft_table import open_filter, rules_filter
 from smeg.acl.signed_rules import SignedRules
 from smeg.acl.targets import targets
@@ -119,6 +121,28 @@ def _share(transfer: Callable[[], float], add: Callable[[], object], remove: Cal
         remove()
         shares.append(100 * with_rules / transfer())
     return f"{median(shares):.0f} % ({min(shares):.0f} to {max(shares):.0f})"
+
+
+def recording(pairs: int) -> Iterator[tuple[str, str]]:
+    """Compare so many pairs of transfers to a member, with and without `connectionLog`, in alternating order."""
+    with World() as world:
+        program, (server, client) = _daemons(world, 2)
+        file = server.folder / "node.yaml"
+        settings = file.read_text()
+
+        def transfer(is_on: bool) -> float:
+            file.write_text(f"{settings}connectionLog: {str(is_on).lower()}\n")
+            ask(server, "reload")
+            _wait(lambda: (TABLE_PREFIX in server.run(["nft", "list", "tables"]).stdout) == is_on)
+            return speed(client, server, program.address(server), SECONDS)
+
+        transfer(is_on=True)  # The first one sets up the tunnel.
+        shares = []
+        for number in range(pairs):
+            speeds = {is_on: transfer(is_on) for is_on in ((True, False) if number % 2 else (False, True))}
+            shares.append(100 * speeds[True] / speeds[False])
+    low, middle, high = quantiles(shares)
+    yield "throughput with the connection log, beside that without", f"{middle:.0f} % (quartiles {low:.0f}, {high:.0f})"
 
 
 def _spreading() -> Iterator[tuple[str, str]]:
