@@ -1,4 +1,4 @@
-"""Gets rid of the held copies of nftables tables, which outlive a killed daemon."""
+"""Gets rid of the held copies of nftables tables, which outlive a killed daemon, and lists the tables that filter."""
 
 from __future__ import annotations
 
