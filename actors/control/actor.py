@@ -18,6 +18,7 @@ from msgspec import Struct
 
 from actors.control.edges import exit_check
 from actors.control.edges.server import ControlServer
+from actors.control.reports.access.log_pages import log_page, source_networks
 from actors.control.reports.events.change_log import change_fields
 from actors.control.reports.events.journal import Event
 from actors.control.reports.metrics.families import QueueStats
@@ -38,6 +39,7 @@ from actors.runtime.wiring import short_name
 from smeg import messages as m
 from smeg.commands.catalogue import find
 from smeg.commands.checking import validate_arguments
+from smeg.commands.connections import CONNECTIONS, LogRequest
 from smeg.commands.devices import ASK_PEER
 from smeg.commands.exits import EXIT_CHECK
 from smeg.commands.node import METRICS, DaemonPrivileges, MetricsText
@@ -53,6 +55,7 @@ from smeg.edges.system.sd_notify import Watchdog
 from smeg.edges.system.userspace_mode import second_runtime_dir
 from smeg.errors import LocalError, Problem
 from smeg.messages.remote_replies import response_to
+from smeg.model.host_setup.connection_log import ConnectionLog
 from smeg.model.membership.startup import Keys
 from smeg.problems.catalogue import is_problem
 from smeg.problems.daemon import ACTOR_STUCK
@@ -138,6 +141,10 @@ class ControlActor(Actor):
             case m.AdminRequest():
                 command = Command(message.command, message.arguments)
                 return self._handle_request(_Pending(message, command, now), Schedule(now))
+            case m.ConnectionsRead():
+                if pending := self._forwarded_by_id.pop(message.request_id, None):
+                    request = validate_arguments(CONNECTIONS, pending.command.arguments)
+                    self._reply(pending.client, log_page(message.log, request))
             case m.MetricsAsked():
                 return [m.MetricsPage(self._metrics(now))]
             case m.Tick():
@@ -236,6 +243,8 @@ class ControlActor(Actor):
             predicted = QUERIES[declared](query, arguments)
             request_id = self._await_reply(_Pending(pending.client, pending.command, now, predicted), schedule)
             return [m.RoutePredicted(request_id, predicted)]
+        elif declared is CONNECTIONS:
+            return self._ask_for_connections(pending, arguments, schedule)
         elif declared in QUERIES:
             self._reply(pending.client, QUERIES[declared](query, arguments))
         else:
@@ -243,6 +252,16 @@ class ControlActor(Actor):
                 validate_against_cache(query, arguments)
             return self._forward(pending.client, Command(declared.name, arguments), schedule)
         return []
+
+    def _ask_for_connections(self, pending: _Pending, request: LogRequest, schedule: Schedule) -> list[Message]:
+        """The Host actor reads the log from the kernel. Raises `LocalError`."""
+        view = self._cache.find(request["mesh"])
+        source_networks(request)  # Refuse a bad filter now, because `handle` must not raise.
+        if not self._config.has_interfaces:
+            self._reply(pending.client, log_page(ConnectionLog(not_recorded="userspace"), request))
+            return []
+        request_id = self._await_reply(pending, schedule)
+        return [m.ConnectionsAsked(request_id, view.id, is_first_page=not request.get("skip"))]
 
     def _forward(self, client: _Client, command: Command, schedule: Schedule) -> list[Message]:
         """Hand a command to the exit checker or the Node actor, and await its `Reply`. Raises `LocalError`."""

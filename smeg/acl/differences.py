@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache, partial, reduce
 from operator import or_
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from smeg.acl.access import Access, Bitmap, ResolvedRule, indexes
 from smeg.acl.effective_rules import EffectiveRules
@@ -19,6 +19,7 @@ from smeg.acl.entities import Entity
 from smeg.acl.guests import NON_GUESTS
 from smeg.acl.parser import ALL
 from smeg.acl.services import EVERYTHING, Services, format_services, union, without
+from smeg.documents.keys import NodeKey
 from smeg.util.notation import series
 
 MAX_STEPS = 500_000
@@ -32,12 +33,14 @@ _Difference = tuple[Bitmap, Services, Services]
 
 
 class Change(Struct, frozen=True):
-    """Some sources gain or lose some services on some destinations. The last three fields are text for users."""
+    """Some sources gain or lose some services on some destinations. The strings are text for users."""
 
     gains: bool
     sources: str
     destinations: str
     services: str
+    protectors: frozenset[NodeKey] = field(default_factory=frozenset)
+    """The members that enforce the rules for the destinations."""
 
     def __str__(self) -> str:
         return f"{'gained' if self.gains else 'lost'} by {self.sources}: {self.services} on {self.destinations}"
@@ -60,7 +63,12 @@ def _changes(before: Access, after: Access) -> Iterator[Change]:
         changed = _changed_rules(before, after)
 
     for (sources, old, new), destinations in changed:
-        change = partial(Change, sources=describe(sources, destinations), destinations=describe(destinations, sources))
+        change = partial(
+            Change,
+            sources=describe(sources, destinations),
+            destinations=describe(destinations, sources),
+            protectors=_protectors(after, destinations),
+        )
         if old == EVERYTHING:
             yield change(gains=False, services=f"everything but {format_services(new)}" if new else "everything")
             continue
@@ -68,6 +76,11 @@ def _changes(before: Access, after: Access) -> Iterator[Change]:
             yield change(gains=True, services=format_services(gained))
         if lost := without(old, new):
             yield change(gains=False, services=format_services(lost))
+
+
+def _protectors(access: Access, destinations: Bitmap) -> frozenset[NodeKey]:
+    entities = (access.entities[index] for index in indexes(destinations))
+    return frozenset(key for entity in entities for key in (*entity.via, entity.standby) if key is not None)
 
 
 def _changed_access(before: Access, after: Access) -> list[tuple[_Difference, Bitmap]]:

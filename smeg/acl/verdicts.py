@@ -163,7 +163,7 @@ class _SideResolver:
         in_mesh = ((i, each) for i, each in enumerate(self._real_access.entities) if each.kind is not Kind.OUTSIDE)
         return NetworkIndex((net, _Prefix(entity, i, net)) for i, entity in in_mesh for net in entity.routed_networks)
 
-    def _destination_for(self, source: Entity, destination: Side) -> Side:
+    def destination_for(self, source: Entity, destination: Side) -> Side:
         """Redirect to the source's own site, if that has the same addresses as the destination's site."""
         address = destination.address
         if address is None or destination.entity.kind is not Kind.NETWORK or source.via & destination.entity.via:
@@ -200,7 +200,7 @@ class Evaluator(_SideResolver):
 
     def verdict(self, source: Side, destination: Side, services: Services) -> Verdict:
         """Whether the source reaches any of these services."""
-        destination = self._destination_for(source.entity, destination)
+        destination = self.destination_for(source.entity, destination)
         if reason := _exemption(source.entity, destination.entity):
             return Verdict(True, EVERYTHING, reason=reason)
         if not source.entity.can_initiate:

@@ -10,6 +10,7 @@ from smeg.acl.editing import with_rule
 from smeg.acl.parser import read
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
+from smeg.client.connections import Connections, connections_of
 from smeg.client.rules_undo import preview_previous, restore_previous
 from smeg.commands.declaration import Http
 from smeg.commands.rules import (
@@ -30,7 +31,7 @@ from smeg.commands.rules import (
     ProposedRules,
     RulesText,
 )
-from smeg.commands.values import Constraints, InMesh
+from smeg.commands.values import Constraints, InMesh, NodeRef
 from smeg.errors import LocalError
 
 router = APIRouter()
@@ -170,3 +171,20 @@ def restore_rules(daemon: Daemon, arguments: RestoreRequest) -> AppliedRules:
 def allowed(daemon: Daemon, arguments: Connection) -> Allowed:
     """Whether the rules let one member reach another, and which rule does."""
     return daemon.ask(ALLOWED({**arguments, "port": arguments.get("port") or ""}))
+
+
+_Source = TypedDict("_Source", {"from": NotRequired[NodeRef]})
+
+
+class ConnectionsRequest(InMesh, _Source):
+    node: NodeRef
+    denied: NotRequired[bool]
+    """Leave out what was allowed."""
+
+
+@operation(router, Http("GET /meshes/{mesh}/members/{node}/connections"))
+def connections(daemon: Daemon, arguments: ConnectionsRequest) -> Connections:
+    """Who has connected to a member in the last week, and who was denied. `from` selects one machine or network. Needs
+    an admin key on this node, unless that is the member."""
+    source = arguments.get("from", "")
+    return connections_of(daemon.ask, arguments["mesh"], arguments["node"], source, arguments.get("denied", False))

@@ -77,6 +77,7 @@ COMMANDS = {
     ),
     "Access rules (ACL)": (
         CommandEntry("rules", "access.rules", "Manage the access rules (ACL) of a mesh."),
+        CommandEntry("connections", "access.connections", "List who has connected to a machine, and who was denied."),
         CommandEntry("grant", "access.permissions", "Give a member tags or permissions, or set when its access ends."),
         CommandEntry("revoke", "access.permissions", "Revoke tags or permissions of a member."),
     ),

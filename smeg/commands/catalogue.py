@@ -11,6 +11,7 @@ from typing import Any
 from smeg.commands import (
     admins,
     alerts,
+    connections,
     details,
     devices,
     exits,
@@ -45,6 +46,7 @@ _MODULES = (
     shares,
     names,
     rules,
+    connections,
     alerts,
 )
 COMMANDS: tuple[Command[Any, Any], ...] = tuple(

@@ -121,6 +121,8 @@ class CheckedRules(TypedDict):
     moved: list[str]
     """Names that stand for other machines than in the present rules."""
     changes: list[RulesChange]
+    affected: list[NodeName]
+    """The members that protect a destination to which somebody loses access."""
     unable: list[EnforcingMember]
     """Members that cannot enforce rules."""
     ends_connection: bool

@@ -53,6 +53,7 @@ ELSEWHERE = {
     "web list --port": "an option of smeg-api",
     "web off --port": "an option of smeg-api",
     "web remove --port": "an option of smeg-api",
+    "connections --on": "the member in the path",
     "--output": "the client saves the answer",
     "history --export": "the client saves the answer",
     "evict --wait": "the client asks again",

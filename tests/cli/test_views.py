@@ -102,7 +102,7 @@ def test_colours_are_for_a_terminal_whose_owner_wants_them(
     assert "\x1b[" in coloured
     assert "\x1b[" not in on_terminal(daemon, "members paris", 200)
     change = {"gained": True, "from": "ada", "to": "web", "services": "ssh"}
-    daemon.answers["rules-check"] = {"mistakes": [], "warnings": [], "changes": [change]}
+    daemon.answers["rules-check"] = {"mistakes": [], "warnings": [], "changes": [change], "affected": []}
     assert on_terminal(daemon, "rules diff paris /dev/null").strip() == "+ ada gains ssh on web"
 
 

@@ -14,7 +14,16 @@ from tests.helpers.loopback import Daemon
 from tests.helpers.nodes import wait_for
 
 KEY = b64encode(b"k" * 32).decode()
-_NEED_ARGUMENTS = ("why", "evicted", "rules-check", "rules-preview", "identify", "guest-routes")
+_NEED_ARGUMENTS = (
+    "why",
+    "evicted",
+    "rules-check",
+    "rules-preview",
+    "identify",
+    "guest-routes",
+    "connection-source",
+    "judge-connections",
+)
 
 
 class _AcceptingHandler(BaseHTTPRequestHandler):
@@ -83,6 +92,9 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield "why", {"destination": "two"}
     yield "why", {"destination": "two", "port": "ssh"}
     yield "rules-check", {"text": "allow: [{from: two}]"}
+    yield "connection-source", {"source": "two"}
+    row = {"source": "192.0.2.1", "destination": "", "protocol": "", "port": 0, "outcome": "passed", "age": 1}
+    yield "judge-connections", {"node": "two", "rows": [row], "incomplete": ["192.0.2.1"]}
     yield "evicted", {"wireguard": KEY}
     yield "notify-off", {}
     yield "rules-preview", {"change": "remove"}

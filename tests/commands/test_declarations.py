@@ -23,7 +23,7 @@ from smeg.errors import LocalError
 each_command = pytest.mark.parametrize(
     "command", COMMANDS, ids=[" ".join((each.name, *each.selected_by)) for each in COMMANDS]
 )
-BY_THE_ACTOR_ITSELF = {"metrics", "exit-check", "history", "evicted", "accept-loss"}
+BY_THE_ACTOR_ITSELF = {"metrics", "exit-check", "history", "evicted", "accept-loss", "connections"}
 
 
 @each_command

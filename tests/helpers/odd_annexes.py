@@ -62,6 +62,7 @@ _ARGUMENTS = {"mesh": MESH, "text": RULES, "destination": "phone", "source": "ho
 _OWN_ARGUMENTS = {
     "rules-check": {"port": 22},
     "rules-preview": {"port": 22, "change": "remove"},
+    "judge-connections": {"rows": [], "incomplete": ["192.168.1.5"]},
     "guest-routes": {"owners": [], "destinations": ["host1"]},
 }
 

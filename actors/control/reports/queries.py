@@ -18,11 +18,12 @@ from actors.control.reports.members.device_files import DeviceFiles
 from actors.control.reports.members.rows import absent_rows, device_rows, only_of_owner
 from actors.control.reports.routes.exits import exit_list
 from actors.control.reports.routes.shares import require_agreement_on_first_site, require_room_for_share, share_list
-from actors.control.reports.shared.lookup import check_name_is_free, node_label
+from actors.control.reports.shared.lookup import check_name_is_free, find_memberships, node_label
 from actors.control.reports.status.convergence import check_convergence
 from actors.control.reports.status_cache import StatusCache
+from smeg.acl.entities import as_network
 from smeg.acl.lockout import Incoming
-from smeg.commands import devices, exits, members, meshes, names, node, routes, rules, shares
+from smeg.commands import connections, devices, exits, members, meshes, names, node, routes, rules, shares
 from smeg.commands.declaration import A, Command, R
 from smeg.commands.details import SHOW, Details, ShowRequest
 from smeg.commands.member_report import MEMBER_REPORT, Report, ReportRequest
@@ -215,6 +216,24 @@ def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
     verdicts = verdicts_of_meshes(reports, source, destination, port, resolve)
     verdicts = after_bridges(verdicts, cache.meshes, source, destination, port, query.wall)
     return combine_verdicts(verdicts, cache.meshes)
+
+
+@handles(connections.CONNECTION_SOURCE)
+def _connection_source(query: Query, arguments: connections.SourceRequest) -> connections.SourceNetworks:
+    mesh, source = arguments["mesh"], arguments["source"]
+    if (network := as_network(source)) is not None:
+        return {"networks": [str(network)]}
+    host = query.cache.lookup(query.wall, mesh).host(source)
+    return {"networks": query.cache.rules(mesh, query.wall).networks_of(host.address)}
+
+
+@handles(connections.JUDGE_CONNECTIONS)
+def _judge_connections(query: Query, arguments: connections.JudgeRequest) -> connections.JudgedRows:
+    view = query.cache.find(arguments["mesh"])
+    member = query.cache.node
+    if "node" in arguments:
+        ((_, member),) = find_memberships({view.id: view}, arguments["node"])
+    return query.cache.rules(view.id, query.wall).judge(member, arguments)
 
 
 @precheck(node.RENAME)

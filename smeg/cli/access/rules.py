@@ -17,6 +17,7 @@ from tempfile import mkstemp
 import click
 
 from smeg.cli import output
+from smeg.cli.access.connections import show_breakage
 from smeg.cli.access.rules_preview import (
     check_rules,
     confirm_risks,
@@ -29,6 +30,7 @@ from smeg.cli.output import print_labelled, sanitise, show_rows
 from smeg.cli.parameters import Duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.connections import breakage
 from smeg.client.granting import not_an_admin
 from smeg.client.inviting import may_be_admin
 from smeg.client.redaction import problem_fields
@@ -114,9 +116,16 @@ def check(settings: CliSettings, mesh: str, file: str) -> int:
 @click.argument("file", type=click.Path(allow_dash=True))
 @with_settings
 def diff(settings: CliSettings, mesh: str, file: str) -> int:
-    """Preview who would lose and gain access with the rules in FILE."""
-    result = check_rules(settings, mesh, _read_rules(file))
-    settings.show(result, lambda _: _show_preview(file, result))
+    """Preview who would lose and gain access with the rules in FILE.
+
+    On an admin, it also asks the affected members which connections of the last week would break.
+    """
+    text = _read_rules(file)
+    result = check_rules(settings, mesh, text)
+    if settings.machine_format is None:
+        _show_preview(file, result)  # At once, because the members may take a while.
+    broken = breakage(settings.ask, mesh, text, result["affected"])
+    settings.show({**result, **broken}, lambda _: show_breakage(broken))
     warn_of_lockout(result)
     warn_of_unable_members(result)
     return UNHEALTHY if result["mistakes"] else 0

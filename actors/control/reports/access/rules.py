@@ -9,9 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property, partial, reduce
-from operator import or_
+from ipaddress import IPv6Address
+from operator import itemgetter, or_
 
 from actors.control.reports.access.connection_check import ConnectionCheck, find_hosts
+from actors.control.reports.access.logged_connections import LogJudge
 from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.status.features_of_2_0 import faults_of_1_9, faulty_members
 from actors.control.reports.status.unsupported_members import unsupported_effect
@@ -27,8 +29,10 @@ from smeg.acl.name_lookup import Diagnostics
 from smeg.acl.parser import INTERNET, read
 from smeg.acl.rebinding import stale_names
 from smeg.acl.signed_rules import NO_RULES, SignedRules, check_proposal, rules_of
+from smeg.acl.signed_rules import CheckedRules as Proposal
 from smeg.acl.users import owner_ids
 from smeg.acl.version_check import base_version_conflict
+from smeg.commands.connections import JudgedRows, JudgeRequest
 from smeg.commands.rules import (
     Allowed,
     BindingOptions,
@@ -183,12 +187,7 @@ class RulesReport:
         self, text: str, connection: Incoming | None = None, options: BindingOptions | None = None
     ) -> CheckedRules:
         """Validate proposed rules, and diff their effect. `connection` is the user's ssh session, to detect lockout."""
-        options = options or {}
-        current = rules_of(self._current).with_bindings(options.get("bindings", {}))
-        former = map(node_id, self._view.former_members.nodes())
-        entities = with_absent_hosts(self._entities, self._view.inventory(self._wall), text, current)
-        access_under = partial(proposed_access, self._view.facts)
-        checked = check_proposal(text, entities, self._meshes, current, former, access_under)
+        checked, entities = self._proposal(text, options or {})
         proposed = checked.signed
         if checked.mistakes:
             result = self._without_effect(proposed)
@@ -207,6 +206,29 @@ class RulesReport:
         result["moved"] = list(checked.rebound)
         return result
 
+    def _proposal(self, text: str, options: BindingOptions) -> tuple[Proposal, list[Entity]]:
+        """The checked rules, and the entities to which their names are bound."""
+        current = rules_of(self._current).with_bindings(options.get("bindings", {}))
+        former = map(node_id, self._view.former_members.nodes())
+        entities = with_absent_hosts(self._entities, self._view.inventory(self._wall), text, current)
+        access_under = partial(proposed_access, self._view.facts)
+        return check_proposal(text, entities, self._meshes, current, former, access_under), entities
+
+    def judge(self, node: NodeKey, request: JudgeRequest) -> JudgedRows:
+        """Name and judge rows from the connection log of a member. Raises `LocalError`."""
+        facts = self._view.facts
+        facts.settings.check_rules_known(self._view.name)
+        current = LogJudge(effective_rules(facts).access(self._entities), node)
+        incomplete = current.source_names(request["incomplete"])
+        if "text" not in request:
+            return {"connections": current.named(request["rows"]), "incomplete": incomplete}
+
+        checked, _ = self._proposal(request["text"], {})
+        if checked.mistakes:
+            raise LocalError("bad-argument", "the rules have errors", "see `smeg-cli rules check`")
+        proposed = LogJudge(proposed_access(facts, checked.signed, self._entities), node)
+        return {"connections": list(current.broken_by(proposed, request["rows"])), "incomplete": incomplete}
+
     def preview_removal(self, connection: Incoming | None = None) -> CheckedRules:
         return self._effect(NO_RULES, self._entities, connection)
 
@@ -221,7 +243,11 @@ class RulesReport:
         after = effective_rules(self._view.facts, proposed)
         result = self._without_effect(proposed)
         result["blocks_everything"] = proposed.rules is not None and not proposed.rules.allow
-        result["changes"] = _change_rows(differences(before, after, entities))
+        changes = differences(before, after, entities)
+        result["changes"] = _change_rows(changes)
+        protectors = {key for change in changes if not change.gains for key in change.protectors}
+        affected = (self._view.node_reference(key) for key in protectors if key in self._view.table)
+        result["affected"] = sorted(affected, key=itemgetter("name", "node"))
         if connection and self._view.own:
             result["ends_connection"] = would_block(connection, self._view.own, before, after, self._entities)
         return result
@@ -237,6 +263,7 @@ class RulesReport:
             "blocks_everything": False,
             "moved": [],
             "changes": [],
+            "affected": [],
             "unable": [row for row in members if row["state"] == "cannot"],
             "ends_connection": False,
             "guest_changes": [],
@@ -321,6 +348,12 @@ class RulesReport:
             if facts.settings.restriction_of_device(device).has_ended(self._wall):
                 ids.add(wireguard_text(device.wireguard))
         return members, frozenset(ids)
+
+    def networks_of(self, address: IPv6Address) -> list[str]:
+        """All addresses of the member or device that has this one."""
+        hosts = (each for each in self._entities if each.kind in (Kind.MEMBER, Kind.DEVICE))
+        found = next((each.networks for each in hosts if each.real_prefix.network_address == address), (address,))
+        return list(map(str, found))
 
     def address_of(self, name: str) -> str:
         """The address of a member or a device. Empty unless exactly one has this name."""

@@ -1,0 +1,122 @@
+"""Names the rows of a member's connection log, and judges them with the evaluator of `why`.
+
+The member is not trusted. Its addresses are parsed, and never shown as sent. A row is dropped if it is malformed, or if
+the member does not protect its destination, so a member can lie only about itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from ipaddress import ip_address, ip_network
+
+from msgspec import Struct
+
+from smeg.acl.access import Access
+from smeg.acl.entities import Entity, Kind, Network
+from smeg.acl.services import EVERYTHING, LAST_PORT, Service, Services, intersection, without
+from smeg.acl.verdicts import Evaluator, Side
+from smeg.commands.connections import ConnectionRow, LoggedRow
+from smeg.documents.keys import NodeKey
+
+ELSEWHERE = "elsewhere"
+"""The destination of all that a member other than an exit node forwards. No rule is about it."""
+_MAX_AGE_SECONDS = 7 * 24 * 3600
+
+
+class _Judged(Struct, frozen=True):
+    row: ConnectionRow
+    allowed: Services
+    """Those of the row's services that the rules allow. A row without a port stands for all services."""
+
+
+class LogJudge:
+    """Judges the log of the member `node` by one set of rules."""
+
+    def __init__(self, access: Access, node: NodeKey) -> None:
+        self._is_open = access.rules is None
+        self._evaluator = Evaluator(access, ())
+        self._internet = self._evaluator.side(access.internet_index)
+        self._node = node
+
+    def named(self, rows: Iterable[LoggedRow]) -> list[ConnectionRow]:
+        return [judged.row for judged in map(self._judge, rows) if judged is not None]
+
+    def source_names(self, addresses: Iterable[str]) -> list[str]:
+        return sorted({_name(self._source(each)) for each in map(_host, addresses) if each is not None})
+
+    def broken_by(self, proposed: LogJudge, rows: Iterable[LoggedRow]) -> Iterator[ConnectionRow]:
+        """The rows that these rules allow, and `proposed` does not. Those that only may break are `unknown`."""
+        for row in rows:
+            before = self._judge(row) if row["outcome"] != "failed" else None
+            after = proposed._judge(row) if before is not None else None
+            if before is None or after is None or not without(before.allowed, after.allowed):
+                continue
+            # The log has no ports for the internet, so the remaining ones may be all that were used.
+            yield {**before.row, "result": "unknown"} if after.allowed else before.row
+
+    def _judge(self, row: LoggedRow) -> _Judged | None:
+        address = _host(row["source"])
+        services = _services(row)
+        if address is None or not services:
+            return None
+        source = self._source(address)
+        destination = self._destination(source, row["destination"])
+        if destination is None:
+            return None
+
+        is_elsewhere = destination is self._internet and self._node not in destination.entity.via
+        allowed = services
+        if not is_elsewhere and not (self._is_open and source.index is None):
+            reached = self._evaluator.verdict(source, destination, services).reached
+            allowed = intersection(services, reached)
+
+        named: ConnectionRow = {
+            "from": _name(source),
+            "to": ELSEWHERE if is_elsewhere else _name(destination),
+            "port": str(services[0]) if row["destination"] else "",
+            "result": "allowed" if row["outcome"] == "passed" else "unknown",
+            "age": min(max(row["age"], 0), _MAX_AGE_SECONDS),
+        }
+        if row["outcome"] == "failed":
+            named["result"] = "blocked" if allowed else "denied"
+        return _Judged(named, allowed)
+
+    def _source(self, address: Network) -> Side:
+        """Its owner. An address that nobody has now, such as that of a former member, stands for itself."""
+        nobody = Side(Entity(Kind.OUTSIDE, str(address), str(address), (address,)), None, address)
+        owners = (each for each in self._evaluator.sides_at(address, is_source=True) if each.index is not None)
+        return next(owners, nobody)
+
+    def _destination(self, source: Side, text: str) -> Side | None:
+        if not text:
+            return self._internet
+        address = _host(text)
+        for side in self._evaluator.sides_at(address, is_source=False) if address else ():
+            reached = self._evaluator.destination_for(source.entity, side)
+            if reached.entity.kind is not Kind.INTERNET and reached.entity.is_protected_by(self._node):
+                return reached
+        return None
+
+
+def _host(text: str) -> Network | None:
+    try:
+        return ip_network(ip_address(text).packed)  # Without the zone of an IPv6 address, which is free text.
+    except ValueError:
+        return None
+
+
+def _services(row: LoggedRow) -> Services:
+    """Empty if the row is malformed."""
+    if not row["destination"]:
+        return EVERYTHING
+    protocol = row["protocol"]
+    if protocol == "" or not 0 <= row["port"] <= LAST_PORT:
+        return ()
+    return (Service(protocol, row["port"], row["port"]),)
+
+
+def _name(side: Side) -> str:
+    is_unnamed = side.entity.kind in (Kind.NETWORK, Kind.OUTSIDE) and not side.entity.is_service
+    if is_unnamed and side.address is not None:
+        return str(side.address.network_address)
+    return side.entity.name
