@@ -10,6 +10,8 @@ from smeg.client.codes.long_code_client import fetch_boxes, redeem_long_code
 from smeg.client.codes.short_codes import parse_code
 from smeg.client.devices import new_device
 from smeg.client.join_codes import new_join_code
+from smeg.client.questions import ask_member
+from smeg.commands.member_report import MEMBER_REPORT
 from tests.daemons.admin_behind_nat import laptop_web_and_newcomer
 from tests.helpers.nodes import all_at_once, wait_for
 
@@ -105,6 +107,33 @@ def test_a_peer_whose_owner_has_switched_this_off_is_passed_over(daemons):
         assert laptop.does("device", "add", f"tablet-{other.name}")["via"] == other.name
     assert laptop.refuses("device", "disable", "phone").code == "remote-devices-off"
     assert laptop.does("device", "disable", "tablet-second.second")["changed"]
+
+
+@pytest.mark.parametrize(
+    ("keys", "refused"),
+    [
+        ({"remoteDevices": False}, True),
+        ({"answerAdmins": False}, True),
+        ({"meshes": {"home": {"answerAdmins": False}}}, True),
+        ({"meshes": {"other": {"answerAdmins": False}}}, False),
+        ({"remoteDevices": False, "answerAdmins": True}, False),
+        ({}, False),
+    ],
+)
+def test_an_owner_can_refuse_questions_and_sees_who_has_asked(daemons, keys, refused):
+    laptop, _, second = daemons
+    second.configure(**keys)
+    second.ask("reload")
+    answer = ask_member(Daemon(laptop.socket, timeout=60).ask, "second", MEMBER_REPORT({"mesh": "home"}))
+    assert answer.outcome == ("refused" if refused else "answered")
+    (asked,) = second.ask("status")["asked"]
+    assert (asked["mesh"], asked["by"], asked["refused"]) == ("home", laptop.name, refused)
+
+
+def test_a_member_that_is_no_admin_can_ask_only_itself(daemons):
+    *_, second = daemons
+    assert second.refuses("status", "--on", "web").code == "not-an-admin"
+    assert ask_member(Daemon(second.socket, timeout=60).ask, "second", MEMBER_REPORT({"mesh": "home"})).result
 
 
 def test_commands_at_once_all_take_effect(daemons):

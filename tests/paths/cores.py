@@ -47,9 +47,9 @@ class Cores:
 
     def start(self, key: NodeKey) -> None:
         """Give a node a new core."""
-        identity, random = self.nodes[key].identity, Random(self._seed)
+        node, random = self.nodes[key], Random(self._seed)
         self.cores[key] = Paths(
-            MESH.id, key, identity, identity, random, lambda: WALL + int(self.now), random.randbytes
+            MESH.id, key, node.identity, node.curve, random, lambda: WALL + int(self.now), random.randbytes
         )
         self.reports[key] = m.PathsChanged(MESH.id)
 

@@ -51,7 +51,7 @@ class End:
             MESH.id,
             node.key,
             node.identity,
-            node.identity,
+            node.curve,
             random,
             couple.wall,
             random.randbytes,
