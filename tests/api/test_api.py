@@ -66,6 +66,14 @@ def test_read_operations_return_the_daemons_answers(api: Service, daemons: list[
     assert gone
 
 
+def test_an_admin_gets_any_members_report_and_others_only_their_own(api: Service, second: Service) -> None:
+    report = api.get(f"{MESH}/members/d1/report?path_to=d2")
+    assert (report["name"], report["answer"], report["path"]["to"]["name"]) == ("d1", "answered", "d2")
+    assert second.get(f"{MESH}/members/d1/report")["answer"] == "answered"
+    assert second.refuses("GET", f"{MESH}/members/d2/report")[0] == 403
+    assert api.refuses("GET", f"{MESH}/members/nobody/report") == (404, "unknown-node")
+
+
 def test_members_are_chosen_by_state_and_found_by_a_query(api: Service) -> None:
     assert api.get(f"{MESH}/members?state=pruned&state=quarantined")["members"] == []
     found = api.get(f"{MESH}/query?expression=%5B%3Fself%5D.name")["found"]
