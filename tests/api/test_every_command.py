@@ -45,6 +45,10 @@ CHANGE_NOTHING = {"check_configuration", "check_guest", "check_rules", "draft_ru
 ELSEWHERE = {
     "grant --reach": "the operation grant_reach",
     "revoke --reach": "the operation revoke_reach",
+    "status --on": "the operation member_report",
+    "status --all": "the client asks each member",
+    "status --tag": "the client asks each member",
+    "why --on": "the operation member_report",
     "--json": "the API always answers JSON",
     "--format": "the API always answers JSON",
     "--socket": "an option of smeg-api",
