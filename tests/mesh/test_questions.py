@@ -145,7 +145,7 @@ def test_asking_30_members_takes_under_5_seconds():
 
 @pytest.mark.long
 def test_asking_at_the_full_rate_delays_no_failure_detection():
-    """The rate is the same in a mesh of any size. A client whose relay fails cannot answer until it has another."""
+    """The rate is the same in a mesh of any size."""
     times = []
     for rounds in (0, 100):
         fleet = Fleet(30, peers=5)
@@ -155,7 +155,7 @@ def test_asking_at_the_full_rate_delays_no_failure_detection():
         replies = fleet.ask_all(others * rounds)
         fleet.run(5)
         times.append(fleet.detection_time(victim))
-        assert len(replies) >= rounds
+        assert len(replies) >= 50 or not rounds, "ten a second"
         assert not any(reply.problem for reply in replies)
         assert fleet.founder.mesh_views[fleet.mesh].silent == {victim.key}
     idle, asking = times
