@@ -10,6 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from smeg.cli.main import main
+from tests.api.api_service import api_service
 from tests.helpers.loopback import PROGRAMS, Daemon, daemon_factory
 
 pytestmark = pytest.mark.slow
@@ -55,3 +56,13 @@ def test_the_preview_begins_with_the_losses_and_counts_what_it_leaves_out(admin:
     assert [line.split()[0] for line in lines] == [*["lose"] * 20, "that", *["gain"] * 20, "that"]
     assert "20 of 22 losses" in lines[20]
     assert "20 of 25 gains" in lines[41]
+
+
+def test_a_daemon_without_an_interface_says_that_it_records_no_connections(admin: Daemon) -> None:
+    listed = CliRunner().invoke(main, ["--socket", str(admin.socket), "connections"])
+    assert listed.exit_code == 1
+    assert "are not recorded" in listed.stderr
+    path = f"/api/v2/meshes/home/members/{admin.ask('status')['node']}/connections"
+    with api_service(admin.socket) as api:
+        assert api.refuses("GET", f"{path}?denied=true&from=192.0.2.1") == (409, "not-recorded")
+        assert api.refuses("GET", f"{path}?from=nobody") == (404, "unknown-node")
