@@ -143,6 +143,14 @@ def test_asking_30_members_takes_under_5_seconds():
     assert not any(reply.problem for reply in replies)
 
 
+def test_no_question_starves_while_later_ones_are_answered():
+    fleet = Fleet()
+    members = fleet.hosts[:-1] * 60
+    replies = fleet.ask_all(members)
+    assert fleet.run(36, lambda: len(replies) == len(members))
+    assert not any(reply.problem for reply in replies)
+
+
 @pytest.mark.long
 def test_asking_at_the_full_rate_delays_no_failure_detection():
     """The rate is the same in a mesh of any size."""

@@ -206,15 +206,16 @@ class RemoteCommands(Behaviour):
                 out += self._complete(call)
             elif schedule.is_due(call.deadline):
                 out += self._time_out(call, schedule.now)
+            elif call.request.sealed and not self._pace.has(schedule.now):
+                # The call stays due, so that the next token goes to the oldest one, and none starves.
+                schedule.wake_at(schedule.now + 1 / _SEALED_PER_SECOND)
             elif schedule.is_due(call.send_at):
                 out += self._send(call, schedule.now)
         return out
 
     def _send(self, call: _Call, now: float) -> list[Message]:
         if call.request.sealed:
-            if not self._pace.take(now):
-                call.send_at = now + 1 / _SEALED_PER_SECOND
-                return []
+            self._pace.spend(now, 1)
             if call.is_nonce_used:  # The request or its answer was lost.
                 call.nonce = b""
             call.is_nonce_used = bool(call.nonce)
