@@ -110,7 +110,7 @@ class Status(TypedDict):
     """The subnets that the problem `containers-blocked` is about."""
     service_addresses: list[ServiceInUse]
     """The services with failover. `shares` has all their providers."""
-    asked: NotRequired[list[LastQuestion]]
+    asked: list[LastQuestion]
     """For each mesh, the last question of an admin since the daemon started."""
     names: NotRequired[DnsStatus]
     uplink: NotRequired[Uplink]

@@ -293,13 +293,12 @@ class StatusCache:
             "offers": own_advertisements(self.meshes.values(), self.node, self.policy),
             "blocked_subnets": [net for each in problems if isinstance(each, BlockedSubnets) for net in each.subnets],
             "service_addresses": [report.status_row() for report in service_reports(views, self.node)],
+            "asked": self.askers.rows(views, now),
         }
         if (server := self._dns.server) is not None:
             served = list(server.endpoints)
             zones = list(server.zones)
             status["names"] = DnsStatus(served=served, zones=zones, queries=server.asked, dropped=server.dropped)
-        if asked := self.askers.rows(views, now):
-            status["asked"] = asked
         if self._uplink is not None:
             status["uplink"] = {"reached": self._uplink.reached}
         if self.userspace is not None:
