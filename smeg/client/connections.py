@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TypedDict
 
+from smeg.client.member_reports import find_member
 from smeg.client.questions import ask_each, ask_member
 from smeg.commands.connections import (
     CONNECTION_SOURCE,
@@ -63,6 +64,8 @@ class Breakage(TypedDict):
 
 def connections_of(ask: Ask, mesh: str, node: str = "", source: str = "", denied: bool = False) -> Connections:
     """Who has connected to a member, by default to this node. Raises `SmegError`."""
+    if node:
+        find_member(ask, mesh, node)  # Its error tells a device from an unknown name.
     request = LogRequest(mesh=mesh, denied=denied)
     if source:
         request["sources"] = ask(CONNECTION_SOURCE({"mesh": mesh, "source": source}))["networks"]

@@ -74,7 +74,7 @@ def find_member(ask: Ask, mesh: str | None, name: str) -> tuple[MeshName, Member
         raise LocalError("bad-argument", "the name of the member is empty", "`smeg-cli members` lists them")
     details = ask(SHOW({"mesh": mesh, "name": name}))
     if details["member"] is None:
-        raise LocalError("unknown-node", f"{name} is no member", "`smeg-cli members` lists them; devices do not count")
+        raise LocalError("unknown-node", f"{name} is no member", "if it is a device, ask its peer")
     return details["mesh"], details["member"]
 
 

@@ -116,7 +116,8 @@ def test_all_pages_arrive_and_the_filters_apply_before_paging(desk: Desk, count:
     assert len(desk.rows()) == count + 2
     assert len(desk.rows(denied=True)) == count
     assert [row[2] for row in desk.rows(source="host1")] == ["22/tcp", "23/tcp"]
-    assert [row[2] for row in desk.rows(source=desk.addresses["host1"][1])] == ["23/tcp"]
+    assert [row[2] for row in desk.rows(source=desk.addresses["host1"][1])] == ["22/tcp", "23/tcp"]
+    assert [row[2] for row in desk.rows(source="10.20.0.0/16")][:1] == ["23/tcp"]
 
 
 @pytest.mark.parametrize("reason", ["off", "userspace", "no-nftables", "failed", "starting"])

@@ -221,9 +221,13 @@ def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
 @handles(connections.CONNECTION_SOURCE)
 def _connection_source(query: Query, arguments: connections.SourceRequest) -> connections.SourceNetworks:
     mesh, source = arguments["mesh"], arguments["source"]
-    if (network := as_network(source)) is not None:
+    try:
+        # The rows name machines, so one address of a machine stands for both.
+        host = query.cache.lookup(query.wall, mesh).host(source)
+    except LocalError:
+        if (network := as_network(source)) is None:
+            raise
         return {"networks": [str(network)]}
-    host = query.cache.lookup(query.wall, mesh).host(source)
     return {"networks": query.cache.rules(mesh, query.wall).networks_of(host.address)}
 
 

@@ -15,7 +15,7 @@ from smeg.cli.settings import CliSettings
 from smeg.client.member_reports import MemberPath, MemberReport, MemberReports, find_member
 from smeg.client.questions import ask_each
 from smeg.commands.members import MemberRow
-from smeg.errors import RemoteError
+from smeg.errors import LocalError, RemoteError, SmegError
 
 _ERASE_LINE = "\r\x1b[K"
 
@@ -99,7 +99,13 @@ def _exits(report: MemberReport) -> str:
 
 def path_of_member(settings: CliSettings, node: str, destination: str) -> None:
     mesh, member = find_member(settings.ask, None, node)
-    _, target = find_member(settings.ask, mesh["id"], destination)
+    try:
+        _, target = find_member(settings.ask, mesh["id"], destination)
+    except SmegError as error:
+        if error.problem.code != "unknown-node":
+            raise
+        hint = f"--on shows only paths to members; for others, run `smeg-cli why` on {member['name']}"
+        raise LocalError("unknown-node", error.problem.message, hint) from None
     path = MemberReports(settings.ask, mesh["id"]).require(member, target)["path"]
     if path is None:
         raise RemoteError("unknown-node", f"{member['name']} does not know {target['name']} yet", "try again shortly")
