@@ -9,8 +9,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from typing import Self
 
-__all__ = ["LocalError", "Problem", "RemoteError", "SmegError", "set_in_configuration_error", "suppress_codes"]
+__all__ = [
+    "FieldProblem",
+    "LocalError",
+    "Problem",
+    "RemoteError",
+    "SmegError",
+    "about_field",
+    "set_in_configuration_error",
+    "suppress_codes",
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +38,15 @@ class Problem:
         return f"{self.message} ({self.hint})" if self.hint else self.message
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FieldProblem(Problem):
+    """A problem with one field of a request, which a form can show at that field."""
+
+    field: str
+    reason: str
+    """What is wrong. Unlike the message, it never names an option of the command line."""
+
+
 class SmegError(Exception):
     def __init__(self, code: str, message: str, hint: str = "") -> None:
         # `args` must be complete, because another process rebuilds the error from them.
@@ -36,6 +55,12 @@ class SmegError(Exception):
 
     def __str__(self) -> str:
         return str(self.problem)
+
+    def about(self, field: str, reason: str = "") -> Self:
+        """Blame a field of the request. Give a `reason` if the message names an option."""
+        old = self.problem
+        self.problem = FieldProblem(old.code, old.message, old.hint, field=field, reason=reason or old.message)
+        return self
 
 
 class LocalError(SmegError):
@@ -50,6 +75,17 @@ def set_in_configuration_error(key: str, what: str, otherwise: str = "") -> Loca
 
 class RemoteError(SmegError):
     """Received data is malformed, unauthorised or not acceptable now."""
+
+
+@contextmanager
+def about_field(field: str) -> Iterator[None]:
+    """Blame a field of the request for each error that blames none yet."""
+    try:
+        yield
+    except SmegError as error:
+        if not isinstance(error.problem, FieldProblem):
+            error.about(field)
+        raise
 
 
 @contextmanager

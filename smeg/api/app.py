@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any, TypedDict
+from typing import Any, NotRequired, TypedDict
 
 from fastapi import Depends, FastAPI, Security
 from fastapi.security import HTTPBearer
@@ -58,8 +58,13 @@ _ERROR_STATUSES = {
 }
 
 
+class RequestProblem(ProblemRow):
+    fields: NotRequired[dict[str, str]]
+    """What is wrong with each field of the request, if the error is about fields."""
+
+
 class Failure(TypedDict):
-    error: ProblemRow
+    error: RequestProblem
 
 
 def make_app(daemon: Daemon, mesh_access: MeshAccess | None = None) -> FastAPI:

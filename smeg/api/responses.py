@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from typing import Any
 
 import orjson
@@ -12,8 +13,8 @@ from fastapi.routing import APIRoute
 from starlette.exceptions import HTTPException
 
 from smeg.api.daemon import http_status
-from smeg.client.redaction import problem_fields
-from smeg.errors import Problem, SmegError
+from smeg.client.redaction import problem_fields, redacted
+from smeg.errors import FieldProblem, Problem, SmegError
 from smeg.util.notation import short_repr
 
 V1_PREFIX = "/api/v1"
@@ -26,8 +27,12 @@ def json_response(content: object, status: int = 200) -> Response:
     return Response(orjson.dumps(content), status, media_type="application/json")
 
 
-def error_response(status: int, problem: Problem) -> Response:
-    return json_response({"error": problem_fields(problem)}, status)
+def error_response(status: int, problem: Problem, reasons: Mapping[str, str] | None = None) -> Response:
+    """`reasons` says what is wrong with each field of the request."""
+    if isinstance(problem, FieldProblem):
+        reasons = {problem.field: problem.reason}
+    fields = {"fields": {redacted(name): redacted(reason) for name, reason in reasons.items()}} if reasons else {}
+    return json_response({"error": {**problem_fields(problem), **fields}}, status)
 
 
 def install_error_handlers(app: FastAPI) -> None:
@@ -42,8 +47,11 @@ def install_error_handlers(app: FastAPI) -> None:
 
     @app.exception_handler(RequestValidationError)
     def invalid_request(request: Request, error: RequestValidationError) -> Response:
-        message = "; ".join(_validation_message(each) for each in error.errors()[:_MAX_REPORTED_ERRORS])
-        return error_response(422, Problem("bad-request", message, "see /api/openapi.json for the expected form"))
+        errors = error.errors()[:_MAX_REPORTED_ERRORS]
+        message = "; ".join(map(_validation_message, errors))
+        reasons = {_field_of(each): _reason(each) for each in reversed(errors) if _is_about_value(each)}
+        problem = Problem("bad-request", message, "see /api/openapi.json for the expected form")
+        return error_response(422, problem, reasons)
 
     @app.exception_handler(HTTPException)
     def http_error(request: Request, error: HTTPException) -> Response:
@@ -74,24 +82,39 @@ def reject_unknown_parameters(request: Request) -> None:
             raise RequestValidationError([{"loc": ("query", name), "type": "extra_forbidden", "msg": ""}])
 
 
+def _field_of(error: Any) -> str:
+    """The field of a pydantic validation error, or else the part of the request, such as `body`."""
+    location, *field_path = error["loc"]
+    return str(field_path[0] if field_path else location)
+
+
+def _is_about_value(error: Any) -> bool:
+    return len(error["loc"]) > 1 and error["type"] not in ("json_invalid", "missing", "extra_forbidden")
+
+
 def _validation_message(error: Any) -> str:
     """Format a pydantic validation error: the field, the value that was sent, and what is wrong with it."""
-    location, *field_path = error["loc"]
-    field = field_path[0] if field_path else location
-    context = error.get("ctx") or {}  # Its `error` is the exception of a validator or of the JSON parser.
-    reason = str(context.get("error", "")) or error["msg"]
+    field = _field_of(error)
     match error["type"]:
         case "json_invalid":
-            return f"{location}: is not valid JSON at character {field_path[-1]}: {reason}"
+            return f"{error['loc'][0]}: is not valid JSON at character {error['loc'][-1]}: {_reason(error)}"
         case "missing":
             return f"{field} is missing"
         case "extra_forbidden":
             return f"{short_repr(field)} is not known"
-        case "too_long" if field_path:
-            return f"{field}: {len(error['input'])} are too many; at most {error['ctx']['max_length']} fit"
-    if not field_path or field in _SECRET_FIELDS:
-        return f"{field}: {reason}"
-    return f"{field}: {_with_value_first(reason, short_repr(error['input']))}"
+    return f"{field}: {_reason(error)}"
+
+
+def _reason(error: Any) -> str:
+    context = error.get("ctx") or {}  # Its `error` is the exception of a validator or of the JSON parser.
+    reason = str(context.get("error", "")) or str(error["msg"])
+    if not _is_about_value(error):
+        return reason
+    if error["type"] == "too_long":
+        return f"{len(error['input'])} are too many; at most {context['max_length']} fit"
+    if _field_of(error) in _SECRET_FIELDS:
+        return reason
+    return _with_value_first(reason, short_repr(error["input"]))
 
 
 def _with_value_first(reason: str, value: str) -> str:

@@ -19,6 +19,7 @@ class OptionError(LocalError):
     def __init__(self, option: str, reason: str, hint: str) -> None:
         super().__init__("bad-argument", f"--{option}: {reason}", hint)
         self.args = (option, reason, hint)  # Another process rebuilds the error from them.
+        self.about(option, reason)
         self.option = option
         self.reason = reason
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from dataclasses import asdict
 
 from smeg.errors import Problem
 
@@ -12,7 +11,11 @@ _TOKEN = re.compile(r"(smeg\d+\.)[\w-]+")
 
 def problem_fields(problem: Problem) -> dict[str, str]:
     """A problem as JSON fields, with tokens redacted and unencodable characters replaced."""
-    return {name: without_token(text).encode(errors="replace").decode() for name, text in asdict(problem).items()}
+    return {"code": problem.code, "message": redacted(problem.message), "hint": redacted(problem.hint)}
+
+
+def redacted(text: str) -> str:
+    return without_token(text).encode(errors="replace").decode()
 
 
 def without_token(text: str) -> str:

@@ -14,7 +14,7 @@ from typing import Any
 
 import orjson
 
-from smeg.errors import LocalError, Problem, RemoteError
+from smeg.errors import FieldProblem, LocalError, Problem, RemoteError
 from smeg.util.untrusted_json import parse_json
 
 VERSION = 1
@@ -60,6 +60,8 @@ def encode_reply(answer: Mapping[str, Any] | Problem) -> bytes:
     """Raises `LocalError`: `bad-reply` if JSON cannot express it, `reply-too-big` beyond `MAX_REPLY`."""
     if isinstance(answer, Problem):
         error = {"code": answer.code, "message": answer.message, "hint": answer.hint}
+        if isinstance(answer, FieldProblem):
+            error |= {"field": answer.field, "reason": answer.reason}
         data = _dumps({"version": VERSION, "ok": False, "error": error}, "bad-reply")
     else:
         data = _dumps({"version": VERSION, "ok": True, "result": dict(answer)}, "bad-reply")
@@ -78,8 +80,11 @@ def decode_reply(data: bytes) -> dict[str, Any] | Problem:
     match _parse_envelope(data, "bad-reply", "answer"):
         case {"ok": True, "result": dict() as result}:
             return result
-        case {"ok": False, "error": {"code": str(code), "message": str(message), "hint": str(hint)}}:
+        case {"ok": False, "error": {"code": str(code), "message": str(message), "hint": str(hint), **more}}:
             if _CODE.fullmatch(code):
+                match more:
+                    case {"field": str(name), "reason": str(reason)}:
+                        return FieldProblem(code, message, hint, field=name, reason=reason)
                 return Problem(code, message, hint)
     raise RemoteError("bad-reply", "the answer contains neither a result nor an error")
 

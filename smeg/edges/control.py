@@ -77,7 +77,9 @@ def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float)
     finally:
         context.destroy(linger=0)
     if isinstance(reply, Problem):
-        raise LocalError(reply.code, reply.message, reply.hint)
+        failure = LocalError(reply.code, reply.message, reply.hint)
+        failure.problem = reply  # It may name a field.
+        raise failure
     return reply
 
 

@@ -1,9 +1,10 @@
 // The fields for an owner and a duration, and the dialog that changes both for one machine.
 
 import { choice, close, field, meshField, open, setOptions } from "./dialog.js";
+import { warningInPageWords } from "./error_words.js";
 import { comparable, readable } from "./names.js";
 import { hint } from "./panel.js";
-import { capitalized, commands, dateAndTime, h } from "./words.js";
+import { capitalized, commands, dateAndTime, errorText, h } from "./words.js";
 
 const DAY = 86400;
 export const WEEK = String(7 * DAY);
@@ -15,12 +16,14 @@ const DURATIONS = [
   [String(365 * DAY), "1 year"],
   ["date", "Until a date…"],
 ];
+const MAX_DAYS = 3650;
 const PERMANENT = ["never", "No expiry"];
 const NOT_GIVEN = ["", "Default: no expiry, or a guest's present one"];
 const OWNER_HINT = "The person's name, such as carol.";
 const DEPARTED = ["left", "lapsed", "unserved", "removed"];
 
 export const now = () => Math.floor(Date.now() / 1000);
+const inDays = (days) => new Date(1000 * (now() + days * DAY)).toLocaleDateString("sv");
 export const hasDeparted = (machine) => DEPARTED.includes(machine.state);
 // The machines and open invitations of a row of the tab "People".
 export const heldBy = (person) => [...person.machines.filter((one) => !hasDeparted(one)), ...person.tokens];
@@ -28,9 +31,7 @@ export const isGuest = ({ tags }) => tags.includes("guest");
 export const expiryWords = (ends) =>
   ends ? `${ends <= now() ? "expired" : "expires"} on ${dateAndTime(ends)}` : "is permanent";
 export const cautions = (problems = []) =>
-  problems.map((one) =>
-    h("p", { class: "caution" }, commands(readable(capitalized([one.message, one.hint].filter(Boolean).join("; "))))),
-  );
+  problems.map((one) => h("p", { class: "caution" }, commands(capitalized(readable(errorText(warningInPageWords(one)))))));
 export const leaseNote = (name) =>
   `${name} signs in, so the sign-on service sets the expiry. It extends the access while the provider accepts ` +
   "the account, and after an expiry a new sign-in restores it. To end it, disable the account, and remove the person.";
@@ -38,7 +39,8 @@ export const leaseNote = (name) =>
 // `seconds()` is the chosen time from now. It is undefined for one of the `first` options. "@TIME" is a point in time.
 export function durationField(label, first, chosen) {
   const select = choice(null, [...first, ...DURATIONS], chosen);
-  const date = h("input", { type: "date", required: true, min: new Date().toLocaleDateString("sv") });
+  select.dataset.field = "lasts";
+  const date = h("input", { type: "date", required: true, min: inDays(0), max: inDays(MAX_DAYS - 1) });
   const lastDay = field("Last day", date);
   const adapt = () => (lastDay.hidden = date.disabled = select.value !== "date");
   select.addEventListener("change", adapt);

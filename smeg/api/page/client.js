@@ -4,23 +4,19 @@
 // The API token is kept for this browser tab only. The token that a link was exchanged for is kept until it ends,
 // because it works only from this machine's address in the mesh.
 
+import { inPageWords } from "./error_words.js";
+
 export class ApiError extends Error {
   constructor(status, problem) {
-    super(problem.message);
-    this.status = status;
-    this.code = problem.code;
-    this.hint = problem.hint;
+    super();
+    Object.assign(this, { status }, inPageWords(problem));
   }
 }
 
 const KEY = "smegmesh-token";
 
 // A browser does not say why a request has failed.
-export const NO_CONNECTION = {
-  code: "no-connection",
-  message: "this browser cannot reach the web UI",
-  hint: "check the tunnel, the access rules, and that smeg-api is running",
-};
+export const NO_CONNECTION = inPageWords({ code: "no-connection", message: "this browser cannot reach the web UI" });
 
 export const SIGNED_OUT = "The token is invalid, or this browser's sign-in has ended.";
 
@@ -64,7 +60,8 @@ export function storeToken(token) {
 
 export class Client {
   constructor(token) {
-    this.headers = token ? { Authorization: `Bearer ${token}` } : {};
+    // A browser refuses to send other characters, as if it had no connection. No valid token has them.
+    this.headers = token ? { Authorization: `Bearer ${token.replace(/[^ -~]/g, "?")}` } : {};
     // smeg-api does not let a sign-in create or join meshes.
     this.mayAddMeshes = token !== localStorage.getItem(KEY);
   }

@@ -2,7 +2,7 @@
 
 import { accessFields, expiryWords } from "./access.js";
 import { choice, field, ignoreEscape, meshField, open, secret } from "./dialog.js";
-import { throwWithPageHint, withPageHint } from "./guests.js";
+import { withPageHint } from "./guests.js";
 import { readable } from "./names.js";
 import { commands, errorText, h, splitWords } from "./words.js";
 
@@ -38,7 +38,7 @@ export function addDevice(client, world, first, changed, person = null, access =
       showFile(made, `${values.name.trim()} was added`);
       changed();
     };
-    return (guest ? guest.submit(body, create) : create(body)).catch(throwWithPageHint);
+    return guest ? guest.submit(body, create) : create(body);
   });
 }
 

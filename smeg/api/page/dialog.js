@@ -1,6 +1,7 @@
 // Forms, the dialog that shows one form at a time, and parts that several forms share.
 
 import { copyText } from "./clipboard.js";
+import { clearErrors, showError } from "./form_errors.js";
 import { byId, commands, h } from "./words.js";
 
 export const dialogElement = () => byId("dialog");
@@ -49,8 +50,7 @@ export function form(fields, button, done, { kind = "main", beside = [] } = {}) 
     const values = Object.fromEntries(new FormData(form));
     if (pressed.name) values[pressed.name] = pressed.value;
     pressed.disabled = true;
-    errors.hidden = true;
-    for (const input of form.elements) input.ariaInvalid = null;
+    clearErrors(form);
     try {
       await done(values, form);
     } catch (error) {
@@ -65,38 +65,15 @@ export function form(fields, button, done, { kind = "main", beside = [] } = {}) 
     }
   });
   // The browser itself refuses some values, and then an earlier error would mislead.
-  form.addEventListener("invalid", () => (errors.hidden = true), true);
+  form.addEventListener("invalid", () => clearErrors(form), true);
   return form;
-}
-
-// `container` is a form or a card.
-function showError(container, { code, message, hint }) {
-  const errors = container.querySelector(":scope > .error");
-  // The API begins with its name for the field, and its hint is for programmers.
-  const isBadValue = code === "bad-request";
-  const text = isBadValue ? withLabels(container, message) : message;
-  errors.replaceChildren(...commands(text), hint && !isBadValue ? h("small", {}, commands(hint)) : "");
-  errors.hidden = false;
-  errors.scrollIntoView({ block: "nearest" });
-}
-
-// Replaces the API's names of fields with the labels in the form, and marks these fields. A form without such a field,
-// such as "Diagnostics", shows only what is wrong.
-function withLabels({ elements }, message) {
-  return message.replace(/(^|; )([a-z_]+): /g, (all, before, name) => {
-    const input = elements?.namedItem(name);
-    const label = input?.closest(".field")?.firstChild.textContent;
-    if (!label) return before && all;
-    input.ariaInvalid = "true";
-    return `${before}${label}: `;
-  });
 }
 
 // A button in a form or a card that sends its own request. Then it calls `done` with the answer, or shows the error.
 export function requestButton(label, request, done, kind = null) {
   const onclick = async ({ target }) => {
     const container = target.closest("form, .card");
-    container.querySelector(":scope > .error").hidden = true;
+    clearErrors(container);
     let answer;
     try {
       answer = await request();

@@ -14,20 +14,9 @@ const KINDS = [
   ["member", "Whatever the access rules allow"],
 ];
 
-// The daemon's hints name options of the command line.
-const HINTS = {
-  "reach-needed": "set 'May reach' under 'Add a person' in the tab People, or write access rules first",
-  "lasts-needed": "choose a value for 'Access lasts'",
-};
-
 // For the hint of the warning `no-rules`, which a device has only as text.
 export const withPageHint = (text) =>
   text.replace(/to limit a guest, .*/, "to limit a guest, set 'May reach' under 'Add a person' in the tab People");
-
-export function throwWithPageHint(error) {
-  error.hint = HINTS[error.code] ?? error.hint;
-  throw error;
-}
 
 // `fields` go into a form, and `progress` at its end. `submit(body, create)` calls `create` with the request for an
 // invitation or a device.

@@ -2,7 +2,6 @@
 
 import { accessFields, cautions } from "./access.js";
 import { choice, meshField, field, open, requestButton, secret } from "./dialog.js";
-import { throwWithPageHint, withPageHint } from "./guests.js";
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { empty } from "./panel.js";
@@ -83,13 +82,9 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
       else showCode(await post("codes"));
     };
     const body = { ...rights, ...access.values() };
-    return (guest ? guest.submit(body, create) : create(body)).catch(throwWithPageHint);
+    return guest ? guest.submit(body, create) : create(body);
   };
   open(guest ? "Add a person" : `Invite a machine${forWhom}`, fields, "Invite", send);
-}
-
-function invitationCautions(warnings = []) {
-  return cautions(warnings.map((one) => (one.code === "no-rules" ? { ...one, hint: withPageHint(one.hint) } : one)));
 }
 
 function showToken({ token, warnings }) {
@@ -98,7 +93,7 @@ function showToken({ token, warnings }) {
     h("code", {}, "sudo smeg-cli up FILE"),
     " there. Anyone with it can join.",
   ];
-  secret("Token", "Token", token, null, words, invitationCautions(warnings));
+  secret("Token", "Token", token, null, words, cautions(warnings));
 }
 
 function showCode({ command, seconds, note, warnings }) {
@@ -110,7 +105,7 @@ function showCode({ command, seconds, note, warnings }) {
     command,
     null,
     [`It works once, until ${until}. Install smegmesh there first.`],
-    [state, note ? h("p", { class: "hint" }, commands(note)) : null, ...invitationCautions(warnings)],
+    [state, note ? h("p", { class: "hint" }, commands(note)) : null, ...cautions(warnings)],
   );
   const joined = ({ detail }) => {
     if (detail.kind !== "joined" || !state.isConnected) return;

@@ -1,5 +1,7 @@
 // Formats numbers for people, and creates elements. Text is always inserted as text, never as markup.
 
+import { readable } from "./names.js";
+
 export function bytes(number) {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
   let unit = 0;
@@ -49,7 +51,7 @@ export const stateWord = (state) =>
 export const neverExpires = (device) => new Date(1000 * device.expires).getUTCFullYear() >= 9999;
 
 // An error of the API in one line, with what to do about it.
-export const errorText = (error) => [error.message, error.hint].filter(Boolean).join(". ");
+export const errorText = ({ message, hint }) => (hint ? `${message.replace(/\.$/, "")}; ${hint}` : message);
 
 // Splits typed text at blanks and commas.
 export const splitWords = (text) => text.split(/[\s,]+/).filter(Boolean);
@@ -72,6 +74,7 @@ export const moment = (seconds) =>
 export const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 // Creates an element: h("button", {class: "main", onclick: f}, "text", element, …)
+// Its text shows names as people write them, except in a file.
 export function h(tag, properties = {}, ...children) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(properties)) {
@@ -80,12 +83,15 @@ export function h(tag, properties = {}, ...children) {
     else if (name === "value" || name === "checked") element[name] = value;
     else element.setAttribute(name, value === true ? "" : value);
   }
-  element.append(...children.flat().filter((child) => child !== undefined && child !== null && child !== false));
+  const present = children.flat().filter((child) => child !== undefined && child !== null && child !== false);
+  const isVerbatim = tag === "pre" || tag === "textarea";
+  element.append(...present.map((child) => (typeof child === "string" && !isVerbatim ? readable(child) : child)));
   return element;
 }
 
 // Formats the commands in a text, which are in backticks, as code.
-export const commands = (text) => text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part));
+export const commands = (text) =>
+  text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : readable(part)));
 
 export const byId = (id) => document.getElementById(id);
 
