@@ -1,4 +1,5 @@
-"""Finds the absent members and devices that new access rules may name, so that their rules apply when they return."""
+"""Finds the absent members and devices that new access rules may name, so that their rules apply when they return.
+Also makes stand-ins for the machines of invited people, for previews."""
 
 from __future__ import annotations
 
@@ -10,12 +11,24 @@ from smeg.acl.parser import read
 from smeg.acl.signed_rules import SignedRules
 from smeg.acl.users import PREFIX as USER
 from smeg.crdt.inventory import Entry, Inventory, NodeEntry, State
-from smeg.documents.keys import wireguard_text
+from smeg.documents.addresses import host_prefix, overlay_address
+from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.model.settings.owners import owner_of
 
 
 def expired_hosts(inventory: Inventory) -> list[Entity]:
     return [_entity(inventory, each) for each in inventory.nodes.values() if each.state is State.EXPIRED]
+
+
+def invited_hosts(inventory: Inventory, wall: int) -> list[Entity]:
+    """A member for each open invitation that has an owner. The token's hash stands in for its keys."""
+    hosts = []
+    for token in inventory.open_tokens(wall):
+        if owner := owner_of(token.tags):
+            address = host_prefix(overlay_address(inventory.facts.mesh, token.hash))
+            via = frozenset([NodeKey(token.hash)])
+            hosts.append(Entity(Kind.MEMBER, token.id, f"{owner.name} (invited)", (address,), via, tags=token.tags))
+    return hosts
 
 
 def with_absent_hosts(present: Sequence[Entity], inventory: Inventory, text: str, current: SignedRules) -> list[Entity]:

@@ -56,7 +56,7 @@ def differences(before: EffectiveRules, after: EffectiveRules, entities: Sequenc
 
 def _changes(before: Access, after: Access) -> Iterator[Change]:
     """Find the differences, and put each into words."""
-    describe = _describer(after)
+    describe = describer(after)
     try:
         changed = _changed_access(before, after)
     except _TooManyStepsError:
@@ -172,7 +172,7 @@ def _services(rules: Iterable[ResolvedRule], sources: Bitmap) -> Services:
     return union(service for rule in matching for service in rule.services)
 
 
-def _describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
+def describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
     """Returns a function that names one side of a change: as `all`, as a group, or by names. If the other side is a
     single entity, it is omitted from the names, because no rule applies between a machine and itself."""
     names: dict[Bitmap, str] = {}

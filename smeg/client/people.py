@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter, defaultdict
+from collections.abc import Sequence
 from typing import TypedDict
 
 from smeg.client.owners import OwnerAccess, access_of, failure_row, list_owned
@@ -21,7 +22,8 @@ from smeg.commands.owners import (
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.crdt.inventory import State
 from smeg.errors import LocalError, Problem
-from smeg.model.settings.owners import SIGNED_IN, ordinary_tags
+from smeg.model.settings.owners import SIGNED_IN, ordinary_tags, without_owner
+from smeg.model.settings.tags import GUEST
 
 
 class PersonRow(TypedDict):
@@ -36,6 +38,9 @@ class PersonRow(TypedDict):
     tokens: list[OwnedToken]
     """The invitations that can still be used."""
     tags: list[str]
+    """The tags that any of her machines has. Invitations count only while she has no machine."""
+    common_tags: list[str]
+    """The tags that suit her next machine: those that admins have given to all of hers, except `guest`."""
     next_expiry: int | None
     """The earliest expiry that lies ahead, in seconds since 1970. Invitations count only while she has no machine."""
     admin_roles: list[OwnedRole]
@@ -81,12 +86,11 @@ def list_people(ask: Ask, mesh: str) -> People:
 
     def row(id_: str, name: str) -> PersonRow:
         present = [machine for machine in machines[id_] if not has_departed(machine)]
-        held: list[OwnedMachine | OwnedToken] = [*present, *tokens[id_]]
 
         # Invitations count only for a person without machines. `extend_access` does not extend an invitation, so an
         # unused one would remain the next expiry, and hide the new one of the machines.
-        expiring = present if present else tokens[id_]
-        expiries = [each.get("ends") for each in expiring]
+        held = present if present else tokens[id_]
+        expiries = [each.get("ends") for each in held]
         return {
             "id": id_,
             "name": name,
@@ -95,6 +99,7 @@ def list_people(ask: Ask, mesh: str) -> People:
             "machines": machines[id_],
             "tokens": tokens[id_],
             "tags": sorted({tag for each in held for tag in ordinary_tags(each["tags"])}),
+            "common_tags": _common_tags(held or machines[id_]),
             "next_expiry": min((ends for ends in expiries if ends and ends > now), default=None),
             "admin_roles": roles[id_],
             "reach": reaches.get(id_, []),
@@ -102,6 +107,12 @@ def list_people(ask: Ask, mesh: str) -> People:
 
     rows = [row(id_, name) for id_, name in names.items()]
     return {"owners": sorted(rows, key=lambda each: each["title"])}
+
+
+def _common_tags(held: Sequence[OwnedMachine | OwnedToken]) -> list[str]:
+    # A copy of a tag from a sign-on group would outlast her membership in that group.
+    tag_sets = [without_owner(each["tags"]) - {GUEST} for each in held]
+    return sorted(frozenset.intersection(*tag_sets)) if tag_sets else []
 
 
 def _marked_if_expired(machine: OwnedMachine, now: float) -> OwnedMachine:

@@ -1,8 +1,8 @@
-"""Declares the query for the machines that belong to a person, and the commands that change her reach."""
+"""Declares the queries for what belongs to a person and what she may reach, and the commands that change her reach."""
 
 from typing import Annotated, NotRequired, TypedDict
 
-from smeg.commands.declaration import Command
+from smeg.commands.declaration import Command, Http
 from smeg.commands.values import Changed, Constraints, InMesh, ProblemRow
 
 
@@ -76,6 +76,21 @@ OWNED_MACHINES = Command(
     "owned-machines", OwnedMachinesRequest, OwnedMachines,
     "The members and devices that have an owner, including expired, hidden and forgotten ones.",
     actor="mesh", requires=("documents",),
+)  # fmt: skip
+
+
+ReachedRow = TypedDict("ReachedRow", {"owner_id": str, "from": str, "to": str, "services": str})
+
+
+class OwnerAccessRows(TypedDict):
+    access: list[ReachedRow]
+    """`from`, `to` and `services` are text for people. `from` is empty if all of her machines have this access."""
+
+
+OWNER_ACCESS = Command(
+    "owner-access", InMesh, OwnerAccessRows,
+    "What each person's machines and open invitations may reach, by the access rules and by her reach as a guest.",
+    actor="control", requires=("members",), http=Http("GET /meshes/{mesh}/owner-access"),
 )  # fmt: skip
 
 

@@ -28,7 +28,7 @@ def test_a_guests_reach_is_changed_in_her_row_and_her_next_machine_is_like_the_f
             press(page, "Reach…")
             dialog.get_by_role("combobox", name="Destination").select_option("nas")
             press(page, "Add")
-            page.get_by_role("row", name="priya").get_by_text("nas:ssh").wait_for()
+            page.get_by_role("row", name="priya").get_by_text("ssh on nas").wait_for()
             assert reaches_nas()
 
             def invite(**lasts):

@@ -23,7 +23,7 @@ from actors.control.reports.status.convergence import check_convergence
 from actors.control.reports.status_cache import StatusCache
 from smeg.acl.entities import as_network
 from smeg.acl.lockout import Incoming
-from smeg.commands import connections, devices, exits, members, meshes, names, node, routes, rules, shares
+from smeg.commands import connections, devices, exits, members, meshes, names, node, owners, routes, rules, shares
 from smeg.commands.declaration import A, Command, R
 from smeg.commands.details import SHOW, Details, ShowRequest
 from smeg.commands.member_report import MEMBER_REPORT, Report, ReportRequest
@@ -175,6 +175,11 @@ def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
     view = query.cache.find(arguments["mesh"])
     view.facts.settings.check_rules_known(view.name)
     return query.cache.rules(view.id, query.wall).show()
+
+
+@handles(owners.OWNER_ACCESS)
+def _owner_access(query: Query, arguments: InMesh) -> owners.OwnerAccessRows:
+    return {"access": query.cache.rules(arguments["mesh"], query.wall).access_of_owners()}
 
 
 @handles(rules.RULES_CHECK)

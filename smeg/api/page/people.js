@@ -24,7 +24,9 @@ import { dot } from "./signs.js";
 import { count, dateAndTime, h, plural, statusWords } from "./words.js";
 
 const SHOWN = 200;
-const COLUMNS = ["name", "machines", "devices", "invitations", "tags", "reach", "next_expiry", "signs_in"];
+const SHOWN_ACCESS = 3;
+const PLACES = { all: "all machines and subnets", internet: "the internet" };
+const COLUMNS = ["name", "machines", "devices", "invitations", "tags", "may_reach", "next_expiry", "signs_in"];
 const NOBODY =
   "Nobody is listed yet. Give machines and phones an owner, and you can write rules for that person, " +
   "and extend or remove all of their access at once.";
@@ -45,7 +47,7 @@ export function showPeople({ client, world, mesh, changed, refresh, choose }) {
     );
   const search = h("input", { type: "search", placeholder: "Search people", "aria-label": "Search people" });
   const onboard = button("Add a person…", () => inviteMachine(null, guestFields(client, world, mesh)), "main");
-  const showMachines = ({ person }) => machinesDialog(world, mesh, person, choose);
+  const showMachines = (row) => personDialog(world, mesh, row, choose);
   const list = liveList(([rows, total, isAdmin]) => [
     !isAdmin && hint(`${world.ownName} is not an admin. To change access, open the web UI of an admin.`),
     rows.length
@@ -66,7 +68,10 @@ export function showPeople({ client, world, mesh, changed, refresh, choose }) {
   return {
     parts: [card("People", h("p", { class: "beside" }, search, onboard), list.element)],
     async refresh() {
-      rows = (await client.get(`/meshes/${mesh.id}/owners`)).owners.map(personRow);
+      const get = (what) => client.get(`/meshes/${mesh.id}/${what}`);
+      const unknown = (error) => ({ access: null, error });
+      const [{ owners }, reached] = await Promise.all([get("owners"), get("owner-access").catch(unknown)]);
+      rows = owners.map((person) => personRow(person, accessLines(person, reached)));
       show();
     },
   };
@@ -80,17 +85,42 @@ const adminRoles = ({ admin_roles: roles = [] }) => roles.map((one) => readable(
 const pathOf = (mesh, person, operation) => `/meshes/${mesh.id}/owners/${person.id}/${operation}`;
 const items = (lines) => lines.map((line) => h("li", {}, line));
 
-const personRow = (person) => ({
+// What the daemon says that a person's machines and invitations may reach.
+function accessLines(person, { access, error }) {
+  if (!access) return [`unknown: ${error.message}`];
+  const line = ({ from, to, services }) =>
+    readable(`${services} on ${PLACES[to] ?? to}${from && ` (only from ${from})`}`);
+  const lines = access.filter((row) => row.owner_id === person.id).map(line);
+  return lines.length ? lines : ["nothing"];
+}
+
+// A tag that only some of her machines have is followed by their names.
+function tagWords(person, tag) {
+  const machines = person.machines.filter((one) => !hasDeparted(one));
+  const tagged = machines.filter((one) => one.tags.includes(tag));
+  return readable(tagged.length < machines.length ? `${tag} (${tagged.map((one) => one.name).join(", ")})` : tag);
+}
+
+function invitationWords({ tokens, tags }) {
+  const forGuests = tags.includes("guest") ? 0 : tokens.filter(isGuest).length;
+  return tokens.length ? `${tokens.length} open${forGuests ? `, ${forGuests} as a guest` : ""}` : "";
+}
+
+const firstFew = (lines) =>
+  lines.length > SHOWN_ACCESS ? [...lines.slice(0, SHOWN_ACCESS), `and ${lines.length - SHOWN_ACCESS} more`] : lines;
+
+const personRow = (person, access) => ({
   person,
+  access,
   name: readable(person.title),
   machines: [
     ...person.machines.filter((one) => !one.device).map(withState),
     ...adminRoles(person).map((name) => `${name} (admin role)`),
   ],
   devices: person.machines.filter((one) => one.device).map(withState),
-  invitations: person.tokens.length ? `${person.tokens.length} open` : "",
-  tags: person.tags.map((tag) => readable(tag)),
-  reach: person.reach.map(readable),
+  invitations: invitationWords(person),
+  tags: person.tags.map((tag) => tagWords(person, tag)),
+  may_reach: firstFew(access).join("; "),
   next_expiry: person.next_expiry ? dateAndTime(person.next_expiry) : temporaryMachines(person).length ? "expired" : "",
   signs_in: person.signs_in,
 });
@@ -107,7 +137,7 @@ function peopleTable(rows, actions, onopen) {
   return element;
 }
 
-function machinesDialog(world, mesh, person, choose) {
+function personDialog(world, mesh, { person, access }, choose) {
   const showDetails = (node) => {
     close();
     choose(node.id);
@@ -126,7 +156,8 @@ function machinesDialog(world, mesh, person, choose) {
     ...person.tokens.map((token) => ({ name: "Invitation", status: "open", access: expiryWords(token.ends) })),
   ];
   const content = rows.length ? table(rows, ["name", "status", "access"]) : empty("No machines.");
-  open(`Machines of ${readable(person.title)}`, [content], null);
+  const reach = [h("h3", {}, "May reach"), h("ul", { class: "names" }, items(access))];
+  open(readable(person.title), [content, reach], null);
 }
 
 // The id of a member is its key, and that of a device is its address.

@@ -17,6 +17,7 @@ import {
   lockedOut,
   lockoutWarning,
   mistakes,
+  otherChange,
 } from "./rules_parts.js";
 import { capitalized, h, sleep } from "./words.js";
 
@@ -44,7 +45,8 @@ const spelledOut = (text) =>
 
 // A line of the text names the version that it is based on, so that no admin overwrites another's change.
 const textOf = ({ text, version }) => spelledOut(text) ?? EXAMPLE + (version ? `# version: ${version}\n` : "");
-const bare = (text) => text.replace(/^# version: \d+[ \t]*\n?/gm, "").trimEnd();
+const VERSION_LINE = /^# version: \d+[ \t]*\n?/gm;
+const bare = (text) => text.replace(VERSION_LINE, "").trimEnd();
 const isSame = (one, other) => bare(one) === bare(other);
 
 export function showRules({ client, world, mesh }) {
@@ -118,6 +120,15 @@ class Rules {
     else sessionStorage.setItem(this.path, text);
   }
 
+  // The version that was in force when the user began the draft. It counts if the text names none.
+  get base() {
+    return Number(sessionStorage.getItem(`${this.path}#base`));
+  }
+
+  set base(version) {
+    sessionStorage.setItem(`${this.path}#base`, version);
+  }
+
   // The actions of the buttons.
 
   async check(text) {
@@ -177,6 +188,7 @@ class Rules {
   // Applies the text. If the rules have changed since the version on which it is based, it asks first.
   async #send(text, isTrial, replace = false) {
     const body = { text, strict: true, replace, confirm_within: isTrial ? TRIAL : null };
+    if (this.draft !== null && !text.match(VERSION_LINE)) body.version = this.base;
     try {
       await this.#change("PUT", this.path, body, this.lockout);
     } catch (error) {
@@ -186,7 +198,7 @@ class Rules {
       if (found.mistakes.length) return close();
       const conflict = h("p", { class: "wrong", role: "alert" }, `${capitalized(error.message)}.`);
       const warning = found.lockout ? [this.#warning(found.lockout)] : [];
-      const parts = [conflict, warning, changes(found, this.#chooser())];
+      const parts = [conflict, otherChange(this.present, bare(textOf(this.present)), text), warning, changes(found, this.#chooser())];
       this.rollBack.checked ||= isTrial;
       this.#ask("Replace the other change?", "Replace", found, parts, (values) =>
         this.#send(text, Boolean(values.trial), true),
@@ -283,6 +295,7 @@ class Rules {
 
   // Shows what this browser has changed.
   async #changed({ version }, notice = null) {
+    this.base = version;
     this.result.replaceChildren(notice ?? "");
     // The new version can take a moment to be in the answers.
     for (let attempt = 0; attempt < 10 && this.present.version < version; attempt++) {
@@ -301,6 +314,7 @@ class Rules {
   }
 
   #typed() {
+    if (this.draft === null) this.base = this.present.version;
     this.draft = this.editor.value;
     this.lockout = null;
     this.previewed = null;

@@ -26,6 +26,14 @@ export const difference = ({ text, version }, present, replace) => [
   h("button", { type: "button", onclick: replace }, "Discard my changes"),
 ];
 
+// Shows who has changed the rules while the user wrote `draft`, and the lines of `inForce` that it would replace.
+export function otherChange(present, inForce, draft) {
+  const kept = new Set(draft.split("\n"));
+  const lost = present.text === null ? [] : inForce.split("\n").filter((line) => !kept.has(line));
+  const lines = lost.length ? [h("p", {}, "Your text lacks these of its lines:"), h("pre", {}, lost.join("\n"))] : [];
+  return [currentRules(present), ...lines];
+}
+
 // Shows remarks about lines. `choose` shows a line in the text.
 const remarks = (rows, kind, choose) =>
   h(

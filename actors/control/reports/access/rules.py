@@ -17,7 +17,7 @@ from actors.control.reports.access.logged_connections import LogJudge
 from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.status.features_of_2_0 import faults_of_1_9, faulty_members
 from actors.control.reports.status.unsupported_members import unsupported_effect
-from smeg.acl.absent_hosts import expired_hosts, with_absent_hosts
+from smeg.acl.absent_hosts import expired_hosts, invited_hosts, with_absent_hosts
 from smeg.acl.access import Access, indexes
 from smeg.acl.differences import Change, differences, format_names
 from smeg.acl.editing import rules_from
@@ -26,6 +26,7 @@ from smeg.acl.entities import Entity, Kind, known_entities
 from smeg.acl.guests import NON_GUESTS, unsupported_lockout
 from smeg.acl.lockout import Incoming, would_block
 from smeg.acl.name_lookup import Diagnostics
+from smeg.acl.owner_access import reached_by_owners
 from smeg.acl.parser import INTERNET, read
 from smeg.acl.rebinding import stale_names
 from smeg.acl.signed_rules import NO_RULES, SignedRules, check_proposal, rules_of
@@ -33,6 +34,7 @@ from smeg.acl.signed_rules import CheckedRules as Proposal
 from smeg.acl.users import owner_ids
 from smeg.acl.version_check import base_version_conflict
 from smeg.commands.connections import JudgedRows, JudgeRequest
+from smeg.commands.owners import ReachedRow
 from smeg.commands.rules import (
     Allowed,
     BindingOptions,
@@ -243,7 +245,7 @@ class RulesReport:
         after = effective_rules(self._view.facts, proposed)
         result = self._without_effect(proposed)
         result["blocks_everything"] = proposed.rules is not None and not proposed.rules.allow
-        changes = differences(before, after, entities)
+        changes = differences(before, after, self._with_invited(entities))
         result["changes"] = _change_rows(changes)
         protectors = {key for change in changes if not change.gains for key in change.protectors}
         affected = (self._view.node_reference(key) for key in protectors if key in self._view.table)
@@ -251,6 +253,21 @@ class RulesReport:
         if connection and self._view.own:
             result["ends_connection"] = would_block(connection, self._view.own, before, after, self._entities)
         return result
+
+    def _with_invited(self, entities: Sequence[Entity]) -> list[Entity]:
+        return [*entities, *invited_hosts(self._view.inventory(self._wall), self._wall)]
+
+    def access_of_owners(self) -> list[ReachedRow]:
+        """What each person's machines and open invitations may reach. Raises `LocalError`."""
+        facts = self._view.facts.at(self._wall)
+        facts.settings.check_rules_known(self._view.name)
+        devices = (device for _, device in facts.devices.values())
+        disabled = {wireguard_text(each.wireguard) for each in devices if each.details and each.details.disabled}
+        access = effective_rules(facts).access(self._with_invited(self._entities))
+        return [
+            {"owner_id": each.owner_id, "from": each.sources, "to": each.destinations, "services": each.services}
+            for each in reached_by_owners(access, disabled)
+        ]
 
     def _without_effect(self, proposed: SignedRules) -> CheckedRules:
         """The answer for rules that change nothing, and about whose text there is nothing to say."""

@@ -1,0 +1,56 @@
+"""Describes in words what each person's machines may reach, by the access rules and by her reach as a guest."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator
+from typing import NamedTuple
+
+from smeg.acl.access import Access, Bitmap
+from smeg.acl.differences import describer
+from smeg.acl.parser import ALL, INTERNET
+from smeg.acl.services import EVERYTHING, Services, format_services, union
+from smeg.model.settings.owners import is_owner_id
+
+
+class Reached(NamedTuple):
+    owner_id: str
+    sources: str
+    """Empty if all of her machines have this access."""
+    destinations: str
+    services: str
+
+
+def reached_by_owners(access: Access, disabled: Collection[str] = ()) -> Iterator[Reached]:
+    """`disabled` are the ids of devices that reach nothing, whatever the rules say."""
+    describe = describer(access)
+    enabled = access.where(lambda entity: entity.id not in disabled)
+    owner_ids = {tag for entity in access.entities for tag in entity.tags if is_owner_id(tag)}
+    # The internet needs an exit node, and no member enforces rules for another mesh. `all` excludes the internet.
+    served = access.where(lambda entity: bool(entity.via))
+    areas = access.bitmap(ALL) & served, access.bitmap(INTERNET) & served
+
+    for owner_id in sorted(owner_ids):
+        machines = access.bitmap(f"tag:{owner_id}") & enabled
+        for (sources, destinations), services in _grants(access, machines, areas).items():
+            some = "" if sources == machines else describe(sources, 0)
+            yield Reached(owner_id, some, describe(destinations, sources), format_services(services))
+
+
+def _grants(access: Access, machines: Bitmap, areas: Collection[Bitmap]) -> dict[tuple[Bitmap, Bitmap], Services]:
+    """The services by sources and destinations, without those that a wider grant includes."""
+    found: defaultdict[tuple[Bitmap, Bitmap], Services] = defaultdict(tuple)
+    for rule in access.resolved:
+        sources = rule.sources & machines
+        for area in areas if sources else ():
+            destinations = rule.destinations & area
+            is_loopback = sources == destinations and sources.bit_count() == 1
+            if destinations and not is_loopback:
+                found[sources, destinations] = union((*found[sources, destinations], *rule.rule.services))
+
+    unlimited = [pair for pair, services in found.items() if services == EVERYTHING]
+    return {pair: services for pair, services in found.items() if not any(_includes(each, pair) for each in unlimited)}
+
+
+def _includes(wide: tuple[Bitmap, Bitmap], narrow: tuple[Bitmap, Bitmap]) -> bool:
+    return wide != narrow and all(inner & outer == inner for outer, inner in zip(wide, narrow, strict=True))
