@@ -106,7 +106,7 @@ class MeshAlerts:
         """Send the test message. `finished` replies. Raises `LocalError`."""
         self._check_not_configured()
         if self._test is not None:
-            raise LocalError("busy", "the test message of another `notify add` is under way", "try again in a moment")
+            raise LocalError("busy", "the test message of another webhook is under way", "try again in a moment")
         subscription = _subscription(arguments)
         bindings = self._mesh.selection.bind_strictly(subscription, self._mesh.liveness.pruned)
         saved = SavedAlerts(subscription, bindings)
@@ -180,26 +180,29 @@ def _subscription(arguments: AddWebhookRequest) -> Subscription:
     try:
         url = webhook_url(arguments["url"])
     except ValueError as error:
-        raise LocalError("bad-argument", f"the URL {error}", "it is like https://ntfy.example.org/my-topic") from None
+        hint = "it is like https://ntfy.example.org/my-topic"
+        raise LocalError("bad-argument", f"the URL {error}", hint).about("url") from None
     monitor = heartbeat_monitor(url)
     if monitor and not arguments.get("format"):
         message = f'this looks like a URL of {monitor}, which counts every post as a success, also "nas is offline"'
-        raise LocalError("bad-argument", message, "use a webhook that shows messages, or insist with `--as text`")
+        hint = "use a webhook that shows messages, or insist with `--as text`"
+        raise LocalError("bad-argument", message, hint).about("url")
     return Subscription(
         url,
         format=arguments.get("format"),
-        watch=_selectors(arguments.get("watch", ())),
-        ignore=_selectors(arguments.get("ignore", ())),
+        watch=_selectors("watch", arguments.get("watch", ())),
+        ignore=_selectors("ignore", arguments.get("ignore", ())),
         after=arguments.get("after") or DEFAULT_DELAY,
         direct=arguments.get("direct", False),
     )
 
 
-def _selectors(texts: Iterable[str]) -> tuple[str, ...]:
+def _selectors(field: str, texts: Iterable[str]) -> tuple[str, ...]:
     try:
         return tuple(dict.fromkeys(map(selector, texts)))
     except ValueError as error:
-        raise LocalError("bad-argument", f"a member to watch or ignore {error}", "see `smeg-cli members`") from None
+        message = f"a member to watch or ignore {error}"
+        raise LocalError("bad-argument", message, "see `smeg-cli members`").about(field) from None
 
 
 def _test_failure(attempt: Attempt) -> Problem:

@@ -37,15 +37,17 @@ class Selection:
         resolver = NameResolver(member_candidates(self._members))
         bindings = {}
         for name in subscription.names:
+            field = "watch" if name in subscription.watch else "ignore"
             found = self._meanings(resolver, name)
             if not found:
-                raise unknown_node(name, names=resolver.names())
+                raise unknown_node(name, names=resolver.names()).about(field)
             if len(found) > 1:
                 candidates = [describe_member(self._members[key], key in pruned) for key in found]
-                raise ambiguous_name_error(name, candidates)
+                raise ambiguous_name_error(name, candidates).about(field)
             if found == [self._own] and name in subscription.watch:
                 hint = f"run `smeg-cli notify add URL --watch {name}` on another member"
-                raise LocalError("bad-argument", f"{name} is this node, which cannot report its own outage", hint)
+                message = f"{name} is this node, which cannot report its own outage"
+                raise LocalError("bad-argument", message, hint).about(field)
             bindings[name] = found[0]
         return bindings
 

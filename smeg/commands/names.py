@@ -103,6 +103,8 @@ class ChangedName(Changed):
     """For a forwarded domain: its one or two servers, each with its port unless that is 53."""
     warnings: list[str]
     """Reasons why the name may not work as intended. The members in `refused` are among these reasons."""
+    replaced: str | None
+    """What the name was before, in words, if this has replaced or removed a record."""
 
 
 class AddServiceAddressRequest(InMesh):
@@ -133,6 +135,8 @@ class ChangedServiceAddress(Changed):
     """Reasons why the service may not fail over as intended."""
     changes: list[str]
     """What `replace` has changed in an existing service."""
+    replaced: str | None
+    """What the name was before, in words, if it was a record and no service."""
 
 
 ADD_SERVICE_ADDRESS = Command(

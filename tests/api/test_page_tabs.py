@@ -259,7 +259,7 @@ def test_the_settings_show_the_state_of_the_alerts(browser: Browser, canned: Can
     with opened(browser, api, refused=(404,)) as page:
         card = page.get_by_role("region", name="Alerts")
         for answer, words in (
-            ({"webhooks": []}, "smeg-cli notify add home URL"),
+            ({"webhooks": []}, "Set up alerts…"),
             ({"webhooks": [{**WEBHOOK, "error": "HTTP status 503"}]}, "HTTP status 503"),
         ):
             daemon.answers["notify-list"] = answer

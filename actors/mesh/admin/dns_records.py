@@ -25,6 +25,7 @@ from smeg.dns.external_domains import endpoint_names
 from smeg.dns.record_warnings import access_denied_warning, incomplete_name_warnings
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import MAX_TIME
+from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import MAX_VALUE_BYTES
 from smeg.documents.version_vectors import ChangeId
 from smeg.errors import LocalError
@@ -73,7 +74,7 @@ class DnsRecordCommands:
             self._check_is_unused(service.record)
         elif is_redefined and not arguments.get("replace"):
             message = f"{self._full_name(service.name)} is already a service, and this would change it"
-            raise LocalError("name-taken", message, "to change it, add --replace")
+            raise LocalError("name-taken", message, "to change it, add --replace").about("replace")
         self._check_can_add(service.record, arguments.get("replace", False))
 
         lost_services = service_addresses.lost_changes(settings.merged_names, settings.service_versions)
@@ -84,6 +85,7 @@ class DnsRecordCommands:
             ports=service.port_texts,
             warnings=list(service_warnings(self._context, service)),
             changes=service_changes(self._context, service),
+            replaced=self._describe(service.name) if current is None else None,
             changed=is_redefined or has_conflict,
         )
         if not response["changed"]:
@@ -154,6 +156,22 @@ class DnsRecordCommands:
     def _full_name(self, key: str) -> str:
         return dns_records.full_name(key, f"{self._directory.mesh_name}.{self._zone}")
 
+    def _describe(self, key: str) -> str | None:
+        """What the record `key` is now, such as "a name for nas"."""
+        settings = self._directory.facts.settings
+        record = settings.dns_records.by_key.get(key)
+        if record is None:
+            return None
+        members = self._directory.all_members()
+
+        def name_of(node: NodeKey) -> str:
+            return members[node].record.name if node in members else "a former member"
+
+        if service := settings.service_addresses.get(key):
+            return f"a service on {', '.join(map(name_of, service.providers))}"
+        targets = " and ".join(server.text(name_of) for server in record.servers)
+        return f"forwarded to {targets}" if record.is_forwarded else f"a name for {targets}"
+
     def _check_can_add(self, record: DnsRecord, may_replace: bool) -> None:
         current = self._directory.facts.settings.dns_records.by_key
         if record.is_external and (record.base == self._zone or closest(record.base, self._mesh_zones)):
@@ -169,9 +187,11 @@ class DnsRecordCommands:
         elif current[record.key] != record and not may_replace:
             if record.key in self._directory.facts.settings.service_addresses:
                 hint = "choose another name; or add --replace, which ends its failover"
-                raise LocalError("name-taken", f"{self._full_name(record.key)} is already a service", hint)
-            message = f"{self._full_name(record.key)} already has another target"
-            raise LocalError("name-taken", message, "to change its target, add --replace")
+                message = f"{self._full_name(record.key)} is already a service"
+                reason = f"{self._full_name(record.key)} is {self._describe(record.key)}, and this ends its failover"
+                raise LocalError("name-taken", message, hint).about("replace", reason)
+            message = f"{self._full_name(record.key)} already has another target: it is {self._describe(record.key)}"
+            raise LocalError("name-taken", message, "to change its target, add --replace").about("replace")
 
     def _check_is_unused(self, record: DnsRecord) -> None:
         """A name in use may only be pinned to a member that has it."""
@@ -214,6 +234,7 @@ class DnsRecordCommands:
             refused=[],
             servers=[],
             warnings=[],
+            replaced=self._describe(key) if key in merged.writes and merged.writes[key].record != record else None,
             changed=is_changed,
         )
         return (self._sign(key, record) if is_changed else ()), response

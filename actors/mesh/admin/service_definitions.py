@@ -16,7 +16,7 @@ from actors.mesh.member_versions import require_upgraded_members
 from smeg.commands.names import AddServiceAddressRequest
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.errors import LocalError
+from smeg.errors import LocalError, about_field
 from smeg.model.membership.published_ports import published_ports
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.shares import FIRST_MAPPED_OCTET, LAST_MAPPED_OCTET, MAX_SHARES, Share
@@ -28,16 +28,19 @@ def define_service(context: MeshContext, name: str, arguments: AddServiceAddress
     """`name` is the key of the record. Raises `LocalError`."""
     if "." in name:
         hint = "add it with a label such as wiki; further names are ordinary records for its address"
-        raise LocalError("bad-argument", "the name of a service must be a single label", hint)
+        raise LocalError("bad-argument", "the name of a service must be a single label", hint).about("name")
     current = context.facts.settings.service_addresses.get(name)
     kept = current if arguments.get("replace") else None
-    ports = read_ports(arguments.get("ports"), kept)
-    check = read_check(arguments.get("check"), ports, kept)
+    with about_field("ports"):
+        ports = read_ports(arguments.get("ports"), kept)
+    with about_field("check"):
+        check = read_check(arguments.get("check"), ports, kept)
     selection = read_selection(arguments, current)
     _check_is_no_site(context.facts, name)
 
     texts = arguments.get("providers") or []
-    providers = kept.providers if kept is not None and not texts else _read_providers(context, name, texts)
+    with about_field("providers"):
+        providers = kept.providers if kept is not None and not texts else _read_providers(context, name, texts)
     address, since = _choose_address(context, name)
     service = ServiceAddress(name, address, providers, ports, check, selection=selection, since=since)
     if option := new_option(service, current):
@@ -82,7 +85,7 @@ def _check_is_no_site(facts: MeshFacts, name: str) -> None:
         return
     if any(share.site == name and not _is_service(facts, share) for share in _all_shares(facts)):
         message = f"{name} is the site of a shared subnet, whose access rules would also open the service"
-        raise LocalError("name-taken", message, "choose another name")
+        raise LocalError("name-taken", message, "choose another name").about("name")
 
 
 def _find_provider(context: MeshContext, text: str) -> Member:

@@ -85,7 +85,7 @@ def new_option(service: ServiceAddress, current: ServiceAddress | None) -> str |
     if current is not None and service.selection is current.selection:
         return None
     if service.selection in (Selection.FAILBACK, Selection.BALANCE):
-        return f"--{service.selection}"
+        return f"the option {service.selection}"
     if current is not None and current.selection is Selection.ANY:
         return "an order of providers"
     return None

@@ -36,6 +36,7 @@ const RECONNECT_DELAY = 2000; // milliseconds until the event stream is opened a
 const EVENT_DELAY = 400; // milliseconds from an event to the refresh, because several events often come together
 
 const world = new World();
+const keptPanels = new WeakMap(); // for each client, its panels by their keys
 const view = { mesh: null, chosen: null };
 let client = null;
 let panel = null; // the content of the current tab, if that is neither the table nor the map
@@ -123,7 +124,7 @@ function show() {
   showPanel(tab);
   frame.showEmpty(world, tab, {
     invite,
-    mayAddMeshes: client?.mayAddMeshes,
+    mayAddMeshes: client?.hasApiToken,
     make: () => dialogs.makeMesh(client, world, changed),
     join: () => dialogs.join(client, world, changed),
   });
@@ -137,14 +138,24 @@ function showMap() {
 }
 
 // A panel is made once for a tab and a mesh, so that its forms keep what the user has typed.
-async function showPanel(tab) {
-  const mesh = currentMesh();
-  const key = tab.panel && (mesh || tab.worksWithoutMesh) ? `${tab.name} ${mesh?.id}` : null;
-  if (key !== panel?.key || client !== panel?.client) {
+function panelOf(tab, mesh, key) {
+  const kept = keptPanels.get(client) ?? new Map();
+  keptPanels.set(client, kept);
+  if (!kept.has(key) || tab.storesDraft) {
     const context = { client, world, mesh, changed, refresh, choose: showMachine, signOut };
     const failure = h("p", { class: "wrong", role: "alert", hidden: true });
-    panel = key && { key, client, failure, ...tab.panel(context) };
-    byId("panel").replaceChildren(...(panel ? [failure, ...panel.parts] : []));
+    kept.set(key, { key, client, failure, ...tab.panel(context) });
+  }
+  return kept.get(key);
+}
+
+async function showPanel(tab) {
+  const mesh = currentMesh();
+  const scope = tab.meshes === "all" ? "all" : mesh?.id;
+  const key = tab.panel && (mesh || tab.worksWithoutMesh) ? `${tab.name} ${scope}` : null;
+  if (key !== panel?.key || client !== panel?.client) {
+    panel = key && panelOf(tab, mesh, key);
+    byId("panel").replaceChildren(...(panel ? [panel.failure, ...panel.parts] : []));
     byId("panel").hidden = !panel;
     byId("panel").scrollTop = 0;
   }

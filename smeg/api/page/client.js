@@ -62,8 +62,8 @@ export class Client {
   constructor(token) {
     // A browser refuses to send other characters, as if it had no connection. No valid token has them.
     this.headers = token ? { Authorization: `Bearer ${token.replace(/[^ -~]/g, "?")}` } : {};
-    // smeg-api does not let a sign-in create or join meshes.
-    this.mayAddMeshes = token !== localStorage.getItem(KEY);
+    // smeg-api does not let a sign-in create or join meshes, or change alerts.
+    this.hasApiToken = token !== localStorage.getItem(KEY);
   }
 
   // Ends the sign-in at smeg-api too, if the token came from a link. Resolves to a message if that fails.

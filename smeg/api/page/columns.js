@@ -23,11 +23,21 @@ const BADGES = {
 };
 const badge = (words, kind = "") => h("span", { class: `mark ${kind}` }, words);
 
-export const badges = (marks, row) => [
-  ...[...marks].filter((mark) => BADGES[mark]).map((mark) => badge(BADGES[mark], mark)),
-  ...(row.role === "phone" ? [badge("device")] : []),
-  ...(row.outdated?.length ? [badge("needs a new configuration", "outdated")] : []),
+// Pairs of the words and the class of each badge.
+const badgesOf = (marks, row) => [
+  ...[...marks].filter((mark) => BADGES[mark]).map((mark) => [BADGES[mark], mark]),
+  ...(row.role === "phone" ? [["device"]] : []),
+  ...(row.outdated?.length ? [["needs a new configuration", "outdated"]] : []),
 ];
+
+export const badges = (marks, row) => badgesOf(marks, row).map((pair) => badge(...pair));
+
+// The words with which the web UI describes a machine, for the search.
+export const descriptionOf = (marks, row) =>
+  [row.status, row.role, ...badgesOf(marks, row).map(([words]) => words)].flatMap((words) => words.split(/[ -]/));
+
+// The pixels that the tags of a row need, roughly: each has a frame, and the cell has a margin.
+export const tagsWidth = (row) => row.tags.reduce((sum, tag) => sum + 7 * readable(tag).length + 20, 12);
 
 // Sorts the machines that are online first, and the others by how long ago they were seen.
 const absence = (row) => {

@@ -27,6 +27,7 @@ export function showDetail(container, world, id, { actions }) {
     unreachedReason(node),
     node.first.description ? h("p", { class: "description" }, node.first.description) : null,
     h("p", { class: "buttons" }, actions(node)),
+    h("p", { class: "hint with-mouse" }, "Shift-click another machine to see the path between the two."),
   ];
   for (const [mesh, row] of node.rows) parts.push(inMesh(world, node, mesh, row, elapsed));
   parts.push(traffic(world, node), history(world, node));

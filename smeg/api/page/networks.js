@@ -1,4 +1,4 @@
-// The tab "Routes": subnet routers and exit nodes.
+// The tab "Routes": subnet routers, services and exit nodes.
 
 import { exitCards } from "./exits.js";
 import { shareCards } from "./shares.js";

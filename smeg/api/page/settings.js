@@ -15,7 +15,7 @@ export function showSettings(context) {
   const machine = liveList(() => thisMachine(context));
   const admins = liveList((answer) => adminList(client, world, mesh, answer, changed));
   const tokens = liveList((answer) => tokenList(client, mesh, answer, changed));
-  const alerts = liveList((webhooks) => alertState(world, mesh, webhooks));
+  const alerts = liveList((webhooks) => alertState(context, webhooks));
   const ipv4 = liveList(({ meshes }) =>
     ipv4Setting(
       client,
@@ -108,8 +108,8 @@ function thisMachine({ client, world, mesh, changed, signOut }) {
     h(
       "p",
       { class: "beside" },
-      client.mayAddMeshes && button("Create a mesh…", () => dialogs.makeMesh(client, world, changed)),
-      client.mayAddMeshes && button("Join a mesh…", () => dialogs.join(client, world, changed)),
+      client.hasApiToken && button("Create a mesh…", () => dialogs.makeMesh(client, world, changed)),
+      client.hasApiToken && button("Join a mesh…", () => dialogs.join(client, world, changed)),
       mesh && button("Leave a mesh…", () => dialogs.leave(client, world, mesh.id, changed), "danger"),
     ),
   ];

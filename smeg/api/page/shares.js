@@ -2,8 +2,10 @@
 
 import { close, field, form, open, requestButton } from "./dialog.js";
 import { table } from "./lookups.js";
-import { allowAndShowCommand, machineField, showCommand } from "./other_machine.js";
-import { button, card, empty, hint, liveList } from "./panel.js";
+import { allowAndShowCommand, machineField } from "./other_machine.js";
+import { card, empty, hint, liveList } from "./panel.js";
+import { serviceCards } from "./services.js";
+import { furtherPermissions, permissionsIn, stopButton } from "./subnet_permissions.js";
 import { capitalized, h, stateWord } from "./words.js";
 
 const ABOUT = "A subnet router connects the mesh to a LAN whose machines do not run smegmesh.";
@@ -17,86 +19,52 @@ const COLUMNS = Object.entries({
   state: "Status",
 });
 
-const ABOUT_SERVICES = "Several members serve one name and address, each while its health check passes.";
-const ADD_SERVICE = "On an admin, run `sudo smeg-cli name add wiki --served-by web1 --served-by web2 --port 8080`.";
-
-const SERVICE_COLUMNS = Object.entries({
-  name: "Service",
-  address: "Address",
-  ports: "Ports",
-  provider: "Provider",
-  mesh: "Mesh",
-  state: "Status",
-});
+// The largest private IPv4 network has this prefix length. A shorter prefix takes in much of the internet.
+const SHORTEST_LAN_PREFIX = 8;
 
 export function shareCards(context) {
-  const list = liveList((answer) => shareList(context, answer));
-  const services = liveList(serviceList);
+  const list = liveList(([answer, permissions]) => shareList(context, answer, permissions));
+  const services = serviceCards(context);
   const sharing = shareForm(context);
   return {
     parts: [
       card("Subnet routers", hint(ABOUT), list.element),
       card("Share a subnet", sharing.element),
-      card("Services with failover", hint(ABOUT_SERVICES), services.element),
-      card("Add a service", hint(ADD_SERVICE)),
+      ...services.parts,
     ],
     async refresh() {
       sharing.refresh();
       const answer = await context.client.get("/shares");
-      list.show(answer);
-      services.show(answer);
+      list.show([answer, permissionsIn(context.world)]);
+      services.show(answer.service_addresses);
     },
   };
 }
 
-function serviceList({ service_addresses: services }) {
-  if (!services.length) return [empty("No services yet.")];
-  const rows = services.flatMap((service) =>
-    service.providers.map(({ name, state, reason, used, last_resort: isLastResort }) => ({
-      ...service,
-      provider: name,
-      state: used && state !== "daemon-down" ? "in use" : state,
-      reason,
-      isLastResort,
-    })),
-  );
-  const failures = rows.filter((row) => row.reason);
-  const verb = (row) => {
-    if (row.isLastResort) return "is only a last resort for";
-    return row.state === "daemon-down" ? "might not serve" : "does not serve";
-  };
-  return [
-    table(rows, SERVICE_COLUMNS),
-    ...failures.map((row) => h("p", {}, `${row.provider} ${verb(row)} ${row.name}: ${row.reason}`)),
-  ];
-}
-
-function shareList({ client, changed }, { shares, withheld }) {
-  const stopButton = ({ network, name, isOwn }) =>
-    isOwn
+function shareList(context, { shares, withheld }, permissions) {
+  const { client, changed } = context;
+  const stop = (share) =>
+    share.isOwn
       ? requestButton(
           "Stop sharing",
-          () => unshare(client, network),
-          () => changed(`${network} is no longer shared`),
+          () => unshare(client, share.network),
+          () => changed(`${share.network} is no longer shared`),
           "danger",
         )
-      : button(
-          "Stop…",
-          () => showCommand(name, ["unshare", network], `Only ${name} itself can stop sharing ${network}.`),
-          "danger",
-        );
+      : stopButton(context, share, permissions);
   const status = (row) => (row.impairment ? "last resort" : stateWord(row.state));
   const inWords = (rows) => rows.map((row) => ({ ...row, isOwn: row.state === "self", state: status(row) }));
   const columns = COLUMNS.filter(([name]) => shares.some((row) => row[name]));
   return [
-    shares.length ? table(inWords(shares), columns, stopButton) : empty("No shared subnets yet."),
+    shares.length ? table(inWords(shares), columns, stop) : empty("No subnet is shared."),
     ...shares
       .filter((row) => row.impairment)
       .map((row) => h("p", {}, `${row.name} is only a last resort for ${row.network}: ${row.impairment}`)),
     withheld.length && [
       h("p", {}, "Currently not advertised:"),
-      table(inWords(withheld), [["network", "Subnet"], ["name", "Router"], "mesh", "reason"], stopButton),
+      table(inWords(withheld), [["network", "Subnet"], ["name", "Router"], "mesh", "reason"], stop),
     ],
+    furtherPermissions(context, [...shares, ...withheld], permissions),
   ];
 }
 
@@ -134,7 +102,7 @@ function shareForm({ client, world, changed }) {
       ),
     ),
   ];
-  const element = form(fields, "Share", async (values) => {
+  const share = async (values) => {
     const [network, range, site] = [values.network, values.as, values.site].map((text) => text.trim() || null);
     const bothWays = values.both_ways === "on";
     const other = machine.other();
@@ -150,8 +118,27 @@ function shareForm({ client, world, changed }) {
     element.reset();
     changed(problems.length ? `Saved, but ${problems[0].message}` : `${done}${needed.join("")}`);
     if (warnings.length) offerToUnshare(client, network, warnings, changed);
+  };
+  const element = form(fields, "Share", (values) => {
+    const network = values.network.trim();
+    const isHuge = parseInt(network.split("/")[1], 10) < SHORTEST_LAN_PREFIX;
+    if (!isHuge) return share(values);
+    askBeforeSharing(network, machine.other()?.name ?? world.ownName, () => share(values));
   });
   return { element, refresh: machine.refresh };
+}
+
+function askBeforeSharing(network, name, share) {
+  const fields = [
+    h("p", {}, `${network} is far larger than a LAN. ${name} could claim any address in it, and read that traffic.`),
+    hint("For internet access, add an exit node instead. Each machine then chooses whether to use it."),
+  ];
+  const send = async (values, question) => {
+    await share();
+    // Sharing may have opened another dialog.
+    if (question.isConnected) close();
+  };
+  open(`Let ${name} share ${network}?`, fields, "Share anyway", send, true);
 }
 
 function offerToUnshare(client, network, warnings, changed) {

@@ -1,7 +1,7 @@
 // The table of machines. Only the visible rows are in the page, so that it can sort and filter thousands.
 
 import { clickEnded } from "./clicks.js";
-import { COLUMNS } from "./columns.js";
+import { COLUMNS, descriptionOf, tagsWidth } from "./columns.js";
 import { comparable, readable } from "./names.js";
 import { collator, count, h, plural } from "./words.js";
 import { marksOf } from "./world.js";
@@ -35,6 +35,8 @@ export class Table {
     this.none = h("p", { class: "none", hidden: true }, "No machine matches.");
     container.append(head, this.body, this.none);
     container.addEventListener("scroll", () => this.#scheduleRender());
+    // A shift-click shows a path. The browser would also select the text up to it.
+    this.body.addEventListener("mousedown", (event) => event.shiftKey && event.preventDefault());
     container.addEventListener("keydown", (event) => this.#onKey(event));
     new ResizeObserver(() => this.#scheduleRender()).observe(container);
   }
@@ -68,7 +70,8 @@ export class Table {
         ];
         const marks = [...marksOf(row), ...(node.marks.has("bridge") ? ["bridge"] : [])];
         const key = `${id}-${node.id}`;
-        this.lines.push({ key, node, row, marks, mesh: meshes.get(id), words: searchable(words.join("\n")) });
+        const line = { key, node, row, marks, mesh: meshes.get(id) };
+        this.lines.push({ ...line, words: searchable(words.join("\n")), description: descriptionOf(marks, row) });
       }
     }
     this.columns = COLUMNS.filter((column) => column.isWanted?.(this.lines) ?? true);
@@ -81,6 +84,8 @@ export class Table {
       "has-absent",
       this.lines.some((line) => line.row.last_seen || line.row.status === "expired"),
     );
+    const widestTags = this.lines.reduce((widest, line) => Math.max(widest, tagsWidth(line.row)), 0);
+    this.container.style.setProperty("--tags-width", `${widestTags}px`);
     this.selected = new Set(this.selectedLines.map((line) => line.key));
     this.arrange();
   }
@@ -254,5 +259,6 @@ function filterFor(word) {
   if (field === "user") return (line) => comparable(line.row.owner) === comparable(value);
   if (field === "mesh") return (line) => comparable(line.mesh.name).startsWith(comparable(value));
   if (field) return (line) => line.row[field].startsWith(value);
-  return (line) => line.words.includes(word);
+  // Only whole words of the description count, or "mac" would find "this machine".
+  return (line) => line.words.includes(word) || line.description.includes(word);
 }

@@ -9,13 +9,14 @@ import { showSettings } from "./settings.js";
 
 // `meshes` says what the user can choose: "any" is one mesh or all, "one" is exactly one, and "all" is no choice.
 // `panel` makes the content of a tab, as panel.js describes. The table and the map are always in the page.
+// A panel is kept while other tabs are shown, unless it `storesDraft` itself.
 const TABS = [
   { name: "machines", title: "Machines", meshes: "any" },
   { name: "people", title: "People", meshes: "one", panel: showPeople },
   { name: "map", title: "Map", meshes: "any" },
   { name: "networks", title: "Routes", meshes: "all", panel: showNetworks },
   { name: "names", title: "DNS", meshes: "one", panel: showNames },
-  { name: "rules", title: "Rules", meshes: "one", panel: showRules },
+  { name: "rules", title: "Rules", meshes: "one", panel: showRules, storesDraft: true },
   { name: "history", title: "History", meshes: "one", panel: showHistory },
   { name: "settings", title: "Settings", meshes: "one", panel: showSettings, worksWithoutMesh: true },
 ];
