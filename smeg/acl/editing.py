@@ -21,18 +21,23 @@ _without_position = attrgetter("sources", "destinations", "services")
 
 def with_rule(text: str, source: str, destination: str, ports: Sequence[str]) -> tuple[str, int]:
     """The text with one more rule at the end of `allow`, and the line of that rule. Without ports, the rule allows all
-    traffic. Raises `LocalError`."""
+    traffic. A text that has the rule already stays as it is. Raises `LocalError`."""
     entry = _entry(source, destination, ports)
     parsed_entry = read(f"{_HEADER}- {entry}")
     if parsed_entry.mistakes:
         raise LocalError("bad-argument", "; ".join(message for _, message in parsed_entry.mistakes))
+
+    present = read(text).rules.allow
+    for rule in present:
+        if _are_same_rules([rule], parsed_entry.rules.allow):
+            return text, rule.line
 
     if text and not text.endswith("\n"):
         text += "\n"
     changed = _insert_entry(text, entry)
     if changed is not None:
         # YAML has more layouts than `_insert_entry` knows, so the result is read again.
-        expected = (*read(text).rules.allow, *parsed_entry.rules.allow)
+        expected = (*present, *parsed_entry.rules.allow)
         found = read(changed).rules.allow
         if _are_same_rules(found, expected):
             return changed, found[-1].line

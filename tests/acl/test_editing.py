@@ -40,6 +40,13 @@ def test_only_the_rule_is_added(layout):
     assert NEW in text.split("\n")[line - 1]
 
 
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_a_rule_is_not_added_twice(layout):
+    head, _, tail = layout.replace("»", "«").split("«")
+    text, line = add(head + tail)
+    assert add(text) == (text, line)
+
+
 @pytest.mark.parametrize("empty", ["allow: []  # closed", "allow: ~  # closed\n"])
 def test_an_empty_list_becomes_a_list_of_lines(empty):
     assert add(empty) == (f"allow:  # closed\n  - {NEW}\n", 2)
