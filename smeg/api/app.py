@@ -29,6 +29,7 @@ from smeg.api import (
     web,
 )
 from smeg.api.daemon import Daemon
+from smeg.api.idempotency import Outcomes
 from smeg.api.mesh_access import MeshAccess
 from smeg.api.operations import declared_operations
 from smeg.api.responses import V1_PREFIX, install_error_handlers, reject_unknown_parameters
@@ -80,6 +81,7 @@ def make_app(daemon: Daemon, mesh_access: MeshAccess | None = None) -> FastAPI:
     )
     app.state.daemon = daemon
     app.state.mesh_access = mesh_access
+    app.state.outcomes = Outcomes()
     errors = _error_responses()
     # The middleware in `guard.py` checks the token. This dependency only documents it in OpenAPI.
     token = Security(HTTPBearer(auto_error=False, description="The API token, or the token of a sign-in."))

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from inspect import Parameter, Signature, getdoc, signature
 from typing import Annotated, Any, TypeVar, get_type_hints
 
 from fastapi import APIRouter, Path, Query, Request, Response
 
 from smeg.api.daemon import Daemon, DaemonParam
+from smeg.api.idempotency import fingerprint
 from smeg.api.request_types import request_type
 from smeg.api.responses import json_response
 from smeg.api.schemas import body_model, field_documentation, response_type
@@ -61,7 +63,8 @@ def _add_route(
         values = {key.removesuffix(_QUERY_SUFFIX): value for key, value in parameters.items() if value is not None}
         if body is not None:
             values |= body.model_dump(exclude_none=True)
-        result = function(daemon, values, request) if takes_request else function(daemon, values)
+        act = partial(function, daemon, values, request) if takes_request else partial(function, daemon, values)
+        result = request.app.state.outcomes.once(fingerprint(request, values), act)
         return json_response(result, http.status)
 
     # FastAPI takes the inputs of an operation from its signature.
