@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import logging
+from functools import partial
 from typing import NotRequired, TypedDict
 
 from fastapi import APIRouter
@@ -10,12 +12,14 @@ from smeg.api.daemon import Daemon
 from smeg.api.guests import IgnoredAnswers
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field
+from smeg.client.codes.code_offering import watch_code
 from smeg.client.guests import check_newcomer
 from smeg.client.inviting import CODE_SECONDS, create_token, fetch_tokens, handing_over
 from smeg.client.join_codes import new_join_code
 from smeg.commands.declaration import Http
-from smeg.commands.invitations import AdmissionArguments, CheckedNewcomer, InviteRequest, NewToken, Tokens
+from smeg.commands.invitations import CANCEL_TOKEN, AdmissionArguments, CheckedNewcomer, InviteRequest, NewToken, Tokens
 from smeg.commands.values import Changed, InMesh, ProblemRow
+from smeg.errors import SmegError
 
 router = APIRouter()
 
@@ -26,6 +30,8 @@ class InviteWithQrRequest(InviteRequest, QrOption, IgnoredAnswers):
 
 # The fields that tokens and codes share.
 class Terms(TypedDict):
+    id: str
+    """The id of the token, as in the list of tokens. It is not secret."""
     ends: NotRequired[int]
     """When the access of the new node ends, in seconds since 1970, unless it is permanent."""
     warnings: list[ProblemRow]
@@ -33,7 +39,7 @@ class Terms(TypedDict):
 
 
 def _terms(checked: CheckedNewcomer, created: NewToken) -> Terms:
-    terms = Terms(warnings=[*checked["warnings"], *created["warnings"]])
+    terms = Terms(id=created["id"], warnings=[*checked["warnings"], *created["warnings"]])
     if "ends" in created:
         terms["ends"] = created["ends"]
     return terms
@@ -72,13 +78,26 @@ class ShortCode(Changed, Terms):
 
 @operation(router, Http("POST /meshes/{mesh}/codes", status=201))
 def make_code(daemon: Daemon, arguments: CodeRequest) -> ShortCode:
-    """Create a short code with which one machine can join within ten minutes. Needs an admin key on this node."""
+    """Create a short code with which one machine can join within ten minutes. Needs an admin key on this node.
+
+    If the code dies unused, as after three wrong guesses, its token is cancelled.
+    """
     checked = check_newcomer(daemon.ask, arguments)
-    code, created, note = new_join_code(daemon.ask, arguments, daemon.socket)
+    code, created, note = made = new_join_code(daemon.ask, arguments, daemon.socket)
     command = f"sudo smeg-cli up {code}"
     terms = _terms(checked, created)
     with handing_over(daemon.ask, arguments, created):
+        if made.local_port:
+            cancel = partial(_cancel_token, daemon, arguments["mesh"], created["id"])
+            watch_code(made.local_port, code.number, CODE_SECONDS, cancel)
         return {"code": str(code), "seconds": CODE_SECONDS, "command": command, "note": note, **terms, "changed": True}
+
+
+def _cancel_token(daemon: Daemon, mesh: str, token: str) -> None:
+    try:
+        daemon.ask(CANCEL_TOKEN({"mesh": mesh, "token": token}))
+    except SmegError as error:
+        logging.getLogger(__name__).warning("the token %s of a dead code was not cancelled: %s", token, error)
 
 
 class ListTokensRequest(InMesh):

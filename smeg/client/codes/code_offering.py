@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import socket
 import sys
-from collections.abc import Mapping
+import threading
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from subprocess import DEVNULL, PIPE, Popen
 from typing import Any
@@ -46,6 +47,28 @@ def is_code_pending(port: int) -> bool:
     with suppress(OSError), _connect_local(port):
         return True
     return False
+
+
+def watch_code(port: int, number: int, seconds: float, on_death: Callable[[], None]) -> None:
+    """Have a thread call `on_death` if this code ends without delivering its token: by wrong guesses, with its server,
+    or after `seconds`. Call this before anybody knows the code. Raises `LocalError`."""
+    try:
+        connection = _connect_local(port)
+    except OSError as error:
+        raise LocalError("code-failed", "the process that serves codes has ended", "try again") from error
+    if not _request(connection, {"watch": number}):
+        connection.close()  # A server of 1.9 may outlive an upgrade, and reports no outcome.
+        return
+
+    def wait() -> None:
+        outcome: Mapping[str, bool] = {}
+        connection.settimeout(seconds + _TIMEOUT)
+        with suppress(OSError, ValueError), connection, connection.makefile("rb") as stream:
+            outcome = orjson.loads(stream.readline())
+        if not outcome.get("delivered"):
+            on_death()
+
+    threading.Thread(target=wait, name="code-watch", daemon=True).start()
 
 
 def request_port_mapping(port: int) -> Endpoint | None:

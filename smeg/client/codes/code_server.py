@@ -30,7 +30,7 @@ import orjson
 from smeg.client.codes.code_exchange import OPENING_BYTES, PROOF_BYTES, Inviter, read_opening
 from smeg.client.codes.code_offering import local_address
 from smeg.client.codes.nobody import become_nobody
-from smeg.client.codes.short_codes import ActiveCodes
+from smeg.client.codes.short_codes import MAX_NUMBER, ActiveCode, ActiveCodes
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.control_socket.callers import is_authorised
 from smeg.edges.control_socket.control_group import API_GROUP, find_group
@@ -126,6 +126,8 @@ class CodeServer:
         self._group = group
         self._codes = ActiveCodes(os.urandom, time.time)
         self._silent_connections = SilentConnections()
+        self._watchers: dict[int, asyncio.StreamWriter] = {}
+        """By the number of a code, the local connection that waits for its outcome."""
         self._changed = asyncio.Event()
         self._router: RouterPort | None = None
         self._startup_deadline: float | None = time.monotonic() + _EXCHANGE_TIMEOUT_SECONDS
@@ -165,15 +167,22 @@ class CodeServer:
 
         - `{"token", "seconds"}` registers a token. The response is `{"number", "words"}` or `{"error"}`.
         - `{"router": true}` requests a port mapping. The response is `{"opened"}` with the endpoint, or null.
+        - `{"watch": NUMBER}` is confirmed with `{"watching": true}`. Later, `{"delivered"}` says whether a client has
+          got the token, or the code has run out of attempts.
         """
         if is_authorised(writer.get_extra_info("socket").fileno(), self._current_group(), self._owner):
             with suppress(OSError, ValueError, TimeoutError):  # msgspec's `ValidationError` is a `ValueError`.
                 async with asyncio.timeout(_EXCHANGE_TIMEOUT_SECONDS):
                     request = parse_json(await reader.readline())
-                if request == {"router": True}:
-                    response = await self._open_at_router(port)
-                else:
-                    response = self._add_code(msgspec.convert(request, _TokenRegistration))
+                match request:
+                    case {"router": True}:
+                        response = await self._open_at_router(port)
+                    case {"watch": int(number)} if 0 < number <= MAX_NUMBER:
+                        self._watchers[number] = writer
+                        writer.write(b'{"watching": true}\n')
+                        return
+                    case _:
+                        response = self._add_code(msgspec.convert(request, _TokenRegistration))
                 writer.write(orjson.dumps(response) + b"\n")
                 self._changed.set()
         await _close(writer)
@@ -220,16 +229,32 @@ class CodeServer:
             writer.write(STATUS_UNKNOWN_CODE)
             return
 
+        is_last_attempt = not code.attempts_left
+        try:
+            await self._deliver(number, code, message, reader, writer)
+        finally:
+            if is_last_attempt:
+                self._tell_watcher(number, {"delivered": False})
+
+    async def _deliver(
+        self, number: int, code: ActiveCode, message: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         inviter = Inviter(number, code.words, message)
         writer.write(STATUS_OK + inviter.answer)
         if not inviter.check_proof(await reader.readexactly(PROOF_BYTES)):
             writer.write(STATUS_WRONG_WORDS + bytes([code.attempts_left]))
             return
 
+        self._tell_watcher(number, {"delivered": True})
         ciphertext = inviter.encrypt(code.token)
         writer.write(STATUS_OK + TOKEN_LENGTH_PREFIX.pack(len(ciphertext)) + ciphertext)
         if inviter.check_receipt(await reader.readexactly(PROOF_BYTES)):
             self._codes.remove(number, code)
+
+    def _tell_watcher(self, number: int, outcome: dict[str, bool]) -> None:
+        if watcher := self._watchers.pop(number, None):
+            watcher.write(orjson.dumps(outcome) + b"\n")
+            watcher.close()
 
 
 async def _close(writer: asyncio.StreamWriter) -> None:
