@@ -42,6 +42,8 @@ class ExitList(TypedDict):
     """Whether this node is set to use an exit node."""
     offers: bool
     """Whether this node is set to be an exit node."""
+    chosen: str
+    """The id or name of the only exit node that this node is set to use. Empty for any."""
     uses_exits: list[str]
     """The ids of the exit nodes that this node may use."""
     paused_until: int | None

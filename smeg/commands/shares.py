@@ -71,6 +71,8 @@ class MeshOfShare(MeshName):  # A mesh, with this node's permissions in it.
     """Whether `exportRoutes` lets this node advertise the first network of the request in the mesh."""
     ipv4_for_all: bool
     """Whether an admin has given all members IPv4 addresses, or this node asks the members to have them."""
+    ipv4_wanted: bool
+    """Whether all members have IPv4 addresses anyway, for a device, a shared IPv4 subnet or a member's request."""
     may_ask_for_ipv4: bool  # Whether this node's certificate lets it send the request `ipv4`.
 
 

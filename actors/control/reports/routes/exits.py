@@ -41,8 +41,10 @@ def exit_list(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) ->
         exits += _exit_rows(view, chains, own)
         withheld += _withheld_rows(view, chains, own)
 
+    choices = (policy.of(view.id, view.name).exit for view in views)
     return {
         "uses": policy.uses_exit,
+        "chosen": next(filter(None, choices), ""),
         "uses_exits": sorted(upstreams),
         "paused_until": policy.paused_until or None,
         "or_direct": policy.or_direct,

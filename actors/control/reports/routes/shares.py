@@ -25,7 +25,7 @@ from smeg.model.routes.advertisement_labels import originated_networks
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import read_network
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.model.routes.shares import MAX_SHARES, Share, may_ask_for_ipv4
+from smeg.model.routes.shares import MAX_SHARES, Share, is_ipv4_wanted, may_ask_for_ipv4
 from smeg.model.routes.site_order import would_defy_name_order
 
 
@@ -84,6 +84,7 @@ def _mesh_row(view: MeshView, own: NodeKey, policy: RoutePolicy, wanted: list[Ne
         "may_share": bool(wanted) and is_granted,
         "exported": not wanted or policy.of(view.id, view.name).exports.permits(wanted[0]),
         "ipv4_for_all": view.facts.settings.ipv4.for_all or policy.ipv4_for_all,
+        "ipv4_wanted": is_ipv4_wanted(view.facts.members, view.facts.annexes),
         "may_ask_for_ipv4": grant is not None and may_ask_for_ipv4(grant),
     }
 
