@@ -36,7 +36,7 @@ export function join(client, world, changed) {
     async (values) => {
       const joined = await client.request("POST", "/meshes/join", { token: values.token });
       close();
-      changed(`${world.ownName} has joined ${joined.mesh.name}`);
+      changed(`${world.ownName} ${joined.changed ? "has joined" : "is already in"} ${joined.mesh.name}`);
     },
   );
 }

@@ -21,7 +21,7 @@ export function rename(client, world, node, changed) {
     if (!isOwn) return showCommand(present, ["rename", name.trim()], `Only ${present} itself can change its name.`);
     const renamed = await client.request("PUT", "/name", { name });
     close();
-    changed(`${present} is now called ${readable(renamed.name)}`);
+    changed(renamed.changed ? `${present} is now called ${readable(renamed.name)}` : "Nothing has changed");
   });
   input.select();
 }
@@ -40,11 +40,13 @@ export function editAlias(client, world, node, changed) {
   open(`Alias and description of ${node.name}`, fields, "Save", async ({ mesh = meshes[0].id, alias, description }) => {
     // Only what the user has changed is sent, because somebody else may have changed the rest meanwhile.
     const before = node.rows.get(mesh);
+    const answers = [];
     for (const [name, value] of Object.entries({ alias, description })) {
-      if (value !== (before[name] ?? "")) await client.request("PUT", `/meshes/${mesh}/${name}`, { [name]: value });
+      if (value === (before[name] ?? "")) continue;
+      answers.push(await client.request("PUT", `/meshes/${mesh}/${name}`, { [name]: value }));
     }
     close();
-    changed("Saved");
+    changed(answers.some((answer) => answer.changed) ? "Saved" : "Nothing has changed");
   });
 }
 
