@@ -6,7 +6,7 @@ import { comparable, readable } from "./names.js";
 import { hint } from "./panel.js";
 import { capitalized, commands, dateAndTime, errorText, h } from "./words.js";
 
-const DAY = 86400;
+export const DAY = 86400;
 export const WEEK = String(7 * DAY);
 const DURATIONS = [
   [String(DAY), "1 day"],
@@ -60,6 +60,8 @@ function ownerField(value = "") {
   element.append(suggestion);
   const require = () => {
     input.required = true;
+    input.pattern = ".*\\S.*";
+    input.title = "A name cannot be only spaces.";
     element.querySelector("span").textContent = "Name";
     element.querySelector("small").textContent = OWNER_HINT;
   };
@@ -96,18 +98,43 @@ function suggestedName(text) {
 // People choose their own names at a provider, so a bare name never means somebody who signs in.
 const ownerWord = (person) => readable(person.signs_in ? `${person.title} (signs in)` : person.name);
 
+// Somebody who replaces her only machine keeps the terms of the former one.
+const latestAccess = (person) => (heldBy(person).length ? heldBy(person) : person.machines);
+
+export const tagsInput = () =>
+  h("input", { name: "tags", placeholder: "server, family …", autocomplete: "off", autocapitalize: "none" });
+
+// The input may be in a closed part of the form, so `note` says which tags it has been given.
+function tagsField() {
+  const input = tagsInput();
+  const note = h("p", { class: "hint", hidden: true });
+  let isTyped = false;
+  input.addEventListener("input", () => (isTyped = note.hidden = true));
+  const suggest = (tags) => {
+    if (isTyped) return;
+    input.value = readable(tags.join(", "));
+    note.textContent = `It gets the tags of this person's other machines: ${input.value}.`;
+    note.hidden = !tags.length;
+  };
+  return { input, note, suggest };
+}
+
 // For a new machine. If all access of its owner is temporary, the duration begins as hers. For a guest it stays empty,
 // because the daemon decides what her next machine inherits.
+// `tags` is an input for the form to place, which begins with her tags.
 // `values()` gives the owner and the expiry for the API. `onchange` is told whether a duration is chosen.
 export function accessFields(client, mesh, person = null, onchange = () => {}) {
   const owner = ownerField();
   const duration = durationField("Access lasts", [NOT_GIVEN, PERMANENT]);
+  const tags = tagsField();
   let isChosen = false;
   const report = () => onchange(![NOT_GIVEN[0], PERMANENT[0]].includes(duration.select.value));
   const follow = () => {
-    if (isChosen) return report();
     const known = person ?? owner.person();
-    const held = known ? heldBy(known) : [];
+    // "Add a person" may make a guest, to whom the tags of a namesake would give more than the chosen reach.
+    tags.suggest(known && !owner.input.required ? known.common_tags : []);
+    if (isChosen) return report();
+    const held = known ? latestAccess(known) : [];
     const suggestsExpiry = !held.every(isGuest) && held.every((one) => one.ends);
     const last = suggestsExpiry ? Math.max(...held.map((one) => one.ends)) : 0;
     const same = last > now() ? [[`@${last}`, `Until ${dateAndTime(last)}, like this person's other access`]] : [];
@@ -124,7 +151,8 @@ export function accessFields(client, mesh, person = null, onchange = () => {}) {
   if (person) follow();
   else chooseMesh(mesh);
   return {
-    fields: [...(person ? [] : owner.fields), ...duration.fields],
+    fields: [...(person ? [] : owner.fields), ...duration.fields, tags.note],
+    tags: tags.input,
     chooseMesh,
     requireOwner: owner.require,
     ownerName: () => person?.name ?? owner.name(),

@@ -1,7 +1,7 @@
 // Adds or renews a phone or a computer with the WireGuard app, and shows its files.
 
-import { accessFields, expiryWords } from "./access.js";
-import { choice, field, ignoreEscape, meshField, open, secret } from "./dialog.js";
+import { accessFields, expiryWords, tagsInput } from "./access.js";
+import { askAtEscape, choice, field, meshField, open, secret } from "./dialog.js";
 import { withPageHint } from "./guests.js";
 import { readable } from "./names.js";
 import { commands, errorText, h, splitWords } from "./words.js";
@@ -12,13 +12,13 @@ const DEFAULT_MTU = 1280;
 // So may `guest`, the fields of guests.js, which belong to the mesh `first`.
 export function addDevice(client, world, first, changed, person = null, access = null, guest = null) {
   access ??= accessFields(client, first, person);
-  const form = fileForm(client, world, first);
+  const form = fileForm(client, world, first, null, access.tags);
   const isMeshFixed = person || guest;
   const meshes = world.meshes.length > 1 && !isMeshFixed ? meshField(world.meshes, first) : null;
   meshes?.addEventListener("change", ({ target }) => [form, access].forEach((part) => part.chooseMesh(target.value)));
   const owner = access.ownerName();
   const isLatin = /^(?!xn--)[a-z0-9-]+$/i.test(owner);
-  const value = isLatin ? `${owner.toLowerCase()}-phone` : ""; // Scripts must not mix.
+  const value = isLatin ? freeName(world, `${owner.toLowerCase()}-phone`) : ""; // Scripts must not mix.
   const fields = [
     h("p", {}, "Add a phone, a Mac or a Windows PC that runs the WireGuard app."),
     meshes,
@@ -42,6 +42,14 @@ export function addDevice(client, world, first, changed, person = null, access =
   });
 }
 
+function freeName(world, wanted) {
+  const rows = [...world.nodes.values()].flatMap((node) => [...node.rows.values()]);
+  const taken = new Set(rows.map((row) => row.name.toLowerCase()));
+  let name = wanted;
+  for (let number = 2; taken.has(name); number++) name = `${wanted}-${number}`;
+  return name;
+}
+
 // `device` is a row of world.js.
 export function renewDevice(client, world, device, changed) {
   const fields = [
@@ -61,7 +69,7 @@ export function renewDevice(client, world, device, changed) {
 }
 
 // The fields that adding and renewing share. They begin with the present options of `device`, if there is one.
-function fileForm(client, world, firstMesh, device = null) {
+function fileForm(client, world, firstMesh, device, tags = tagsInput()) {
   const options = device?.options ?? {};
   const input = (name, value, placeholder) =>
     h("input", { name, value, placeholder, autocomplete: "off", autocapitalize: "none" });
@@ -131,7 +139,7 @@ function fileForm(client, world, firstMesh, device = null) {
       {},
       h("summary", {}, "Tags, public key and final expiry"),
       field("Valid for", choice("expires", lifetimes), "This expiry is final: afterwards the device needs a new file."),
-      field(device ? "Additional tags" : "Tags", input("tags", "", "family …"), "Only an admin can assign tags."),
+      field(device ? "Additional tags" : "Tags", tags, "Only an admin can assign tags."),
       field(
         "Public key",
         input("public_key"),
@@ -177,7 +185,7 @@ function showFile(made, title, isSpare = false) {
   ];
   const heading = isSpare ? readable(`The spare tunnel of ${made.name}, through ${made.spare}`) : title;
   secret(heading, "Configuration", text, isSpare ? made.spare_qr : made.qr, words, remarks, buttons);
-  ignoreEscape();
+  askAtEscape();
 }
 
 function download(name, text) {

@@ -10,14 +10,19 @@ export function close() {
   dialogElement().close();
 }
 
-// Until the next form opens, only a button closes the dialog. This is for a secret that cannot be shown again.
-export function ignoreEscape() {
+// Until the next form opens, Escape asks, and only a button closes the dialog. This is for a secret.
+export function askAtEscape() {
   dialogElement().setAttribute("closedby", "none");
 }
 
 // Some browsers do not know the attribute `closedby`.
 document.addEventListener("keydown", (event) => {
-  if (event.key === "Escape" && dialogElement().matches("[open][closedby=none]")) event.preventDefault();
+  if (event.key !== "Escape" || !dialogElement().matches("[open][closedby=none]")) return;
+  event.preventDefault();
+  const question = dialogElement().querySelector(".error");
+  question.textContent = "This cannot be shown again. Have you saved it? Then press Close.";
+  question.hidden = false;
+  dialogElement().querySelector(".cancel").focus();
 });
 
 const isFocusLost = () => document.activeElement.matches("body, dialog:not([open]) *");

@@ -1,11 +1,11 @@
 // Invites machines by a short code or a token, and lists tokens.
 
-import { accessFields, cautions } from "./access.js";
-import { choice, meshField, field, open, requestButton, secret } from "./dialog.js";
+import { DAY, accessFields, cautions, expiryWords, now } from "./access.js";
+import { askAtEscape, choice, meshField, field, open, requestButton, secret } from "./dialog.js";
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { empty } from "./panel.js";
-import { commands, h, splitWords } from "./words.js";
+import { commands, dateAndTime, h, splitWords } from "./words.js";
 
 const TYPES = [
   ["", "Code: 1 machine, valid for 10 minutes"],
@@ -61,11 +61,7 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
       {},
       h("summary", {}, "Several machines, tags and permissions"),
       field("Type", type),
-      field(
-        "Tags",
-        h("input", { name: "tags", placeholder: "server …", autocomplete: "off" }),
-        "Access rules can refer to tags.",
-      ),
+      field("Tags", access.tags, "Access rules can refer to tags."),
       permissions,
     ),
     h("button", { class: "plain link", type: "button", onclick: addPhone }, "Add a phone instead"),
@@ -78,7 +74,7 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
     const create = async (body) => {
       const post = (kind, more) =>
         client.request("POST", `/meshes/${mesh}/${kind}`, { ...body, ...more }).finally(() => void refresh());
-      if (uses) showToken(await post("invites", { uses: Number(uses) }));
+      if (uses) showToken(await post("invites", { uses: Number(uses), expires: DAY }), access.ownerName());
       else showCode(await post("codes"));
     };
     const body = { ...rights, ...access.values() };
@@ -87,13 +83,15 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
   open(guest ? "Add a person" : `Invite a machine${forWhom}`, fields, "Invite", send);
 }
 
-function showToken({ token, warnings }) {
+function showToken({ token, ends, warnings }, owner) {
   const words = [
     "Save this token to a file on each machine, and run ",
     h("code", {}, "sudo smeg-cli up FILE"),
     " there. Anyone with it can join.",
   ];
-  secret("Token", "Token", token, null, words, cautions(warnings));
+  const terms = h("p", {}, `It can be used until ${dateAndTime(now() + DAY)}. The access ${expiryWords(ends)}.`);
+  secret(owner ? `Token for ${owner}` : "Token", "Token", token, null, words, [terms, ...cautions(warnings)]);
+  askAtEscape();
 }
 
 function showCode({ command, seconds, note, warnings }) {
