@@ -47,18 +47,22 @@ def test_a_draft_from_before_the_first_rules_shows_them_and_a_preview_names_an_i
         page.get_by_text("Version 2 by ada").wait_for()
 
 
-def test_her_row_shows_what_she_may_reach(browser, mesh):
+def test_her_row_shows_what_she_may_reach_and_a_guest_invitation_changes_no_terms(browser, mesh):
     ada, _, api = mesh
     ada.does("rules", "apply", "-", "--yes", "--replace", input="allow: [{from: tag:staff, to: nas, ports: https}]")
     ada.does("invite", "--owner", "bo", "--reach", "ada:ssh")
     with opened(browser, api) as page:
         open_tab(page, "People")
         row = page.get_by_role("row", name="laptop")
-        row.get_by_text("https on nas (only from laptop); ssh on ada (only from bo (invited))").wait_for()
+        row.get_by_text("https on nas, only from laptop; ssh on ada, only from bo (invited)").wait_for()
         assert row.locator("[data-heading=Tags]").inner_text() == "staff"
         assert row.locator("[data-heading=Invitations]").inner_text() == "1 open, 1 as a guest"
         press(page, "bo")
         page.get_by_role("dialog").get_by_role("listitem").get_by_text("https on nas").wait_for()
+        press(page, "Close")
+        press_in_row(page, "bo", "Invite…")
+        chosen = page.get_by_label("Access lasts").locator(":checked")
+        assert chosen.text_content().startswith("Until"), "a permanent invitation does not outweigh her laptop"
 
 
 def test_a_name_of_spaces_is_refused(browser, mesh):

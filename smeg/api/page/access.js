@@ -98,8 +98,12 @@ function suggestedName(text) {
 // People choose their own names at a provider, so a bare name never means somebody who signs in.
 const ownerWord = (person) => readable(person.signs_in ? `${person.title} (signs in)` : person.name);
 
-// Somebody who replaces her only machine keeps the terms of the former one.
-const latestAccess = (person) => (heldBy(person).length ? heldBy(person) : person.machines);
+// What sets the terms of a person's next machine. Somebody who replaces her only one keeps the terms of that one.
+function precedents({ machines, tokens }) {
+  const present = machines.filter((one) => !hasDeparted(one));
+  if (present.length) return present;
+  return tokens.length ? tokens : machines;
+}
 
 export const tagsInput = () =>
   h("input", { name: "tags", placeholder: "server, family …", autocomplete: "off", autocapitalize: "none" });
@@ -134,8 +138,9 @@ export function accessFields(client, mesh, person = null, onchange = () => {}) {
     // "Add a person" may make a guest, to whom the tags of a namesake would give more than the chosen reach.
     tags.suggest(known && !owner.input.required ? known.common_tags : []);
     if (isChosen) return report();
-    const held = known ? latestAccess(known) : [];
-    const suggestsExpiry = !held.every(isGuest) && held.every((one) => one.ends);
+    const held = known ? precedents(known) : [];
+    const inherits = [...held, ...(known?.tokens ?? [])].every(isGuest);
+    const suggestsExpiry = !inherits && held.every((one) => one.ends);
     const last = suggestsExpiry ? Math.max(...held.map((one) => one.ends)) : 0;
     const same = last > now() ? [[`@${last}`, `Until ${dateAndTime(last)}, like this person's other access`]] : [];
     setOptions(duration.select, [NOT_GIVEN, PERMANENT, ...same, ...DURATIONS]);

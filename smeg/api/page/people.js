@@ -89,7 +89,7 @@ const items = (lines) => lines.map((line) => h("li", {}, line));
 function accessLines(person, { access, error }) {
   if (!access) return [`unknown: ${error.message}`];
   const line = ({ from, to, services }) =>
-    readable(`${services} on ${PLACES[to] ?? to}${from && ` (only from ${from})`}`);
+    readable(`${services} on ${PLACES[to] ?? to}${from && `, only from ${from}`}`);
   const lines = access.filter((row) => row.owner_id === person.id).map(line);
   return lines.length ? lines : ["nothing"];
 }
