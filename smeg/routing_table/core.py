@@ -182,7 +182,11 @@ class RoutingTable(Scheduled):
 
     def _set_documents(self, routed: RoutedMesh, message: m.FactsChanged, now: float) -> None:
         """Store what follows from a mesh's documents. The first annexes show what was advertised before a restart."""
+        grant_before = routed.grant(self._own)
         routed.set_documents(message)
+        if routed.grant(self._own) != grant_before:
+            # The permissions decide what is advertised, also where no route has changed.
+            self.path_vector.recompute_all()
         if routed.facts.annexes and not routed.has_restored_distances:
             routed.has_restored_distances = True  # It stands for all that is restored, not only the distances.
             self._restore_published_state(routed, now)
@@ -456,7 +460,7 @@ class RoutingTable(Scheduled):
         if routed.received.looping and self._lacks_upstream_exit():
             found.append(exit_loop(routed.received.members[node].record.name for node in routed.received.looping))
         found += routed.faulty_exits.problems(routed.used_exits())
-        found += routed.received.refused()
+        found += routed.received.refused(routed.faulty_exits.daemon_down)
         return found[:MAX_PROBLEMS_PER_MESH]
 
     def _forbidden_offer_problems(self, routed: RoutedMesh) -> list[Problem]:

@@ -24,6 +24,7 @@ from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.routes.advertised_routes import Advertisement, check_allowed, check_signed
 from smeg.model.routes.advertisement_labels import advertised_prefix, certificates, is_certificate, read_advertisement
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
+from smeg.model.routes.problems import stop_command
 from smeg.problems.routes import ROUTE_REFUSED
 from smeg.routing_table.foreign_members import ForeignMembers
 from smeg.util.rate_limits import TokenBucket
@@ -207,7 +208,11 @@ class MemberAdvertisements:
         first, *more = self._rejected
         others = f", and {len(more)} others" if more else ""
         author = f"{member.record.name} ({node_id(self._node)[:8]})"
-        summary = f"{author} advertises {advertised_prefix(first)}, which this node rejects"
+        prefix = advertised_prefix(first)
+        if prefix == DEFAULT_ROUTE and not member.certified.grant.exit:
+            message = f"{author} offers to be an exit node without the permission, so this node ignores that{others}"
+            return ROUTE_REFUSED.problem(message, "unpermitted", node=member.record.name, stop=stop_command(prefix))
+        summary = f"{author} advertises {prefix}, which this node rejects"
         return ROUTE_REFUSED.problem(f"{summary}: {self._rejected[first]}{others}")
 
 

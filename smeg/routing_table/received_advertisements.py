@@ -14,7 +14,7 @@ Only nodes that advertise something are checked, so a change among thousands of 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator, Mapping
+from collections.abc import Callable, Collection, Container, Iterator, Mapping
 from ipaddress import IPv6Network
 
 from smeg.documents.addresses import node_id
@@ -166,9 +166,11 @@ class ReceivedAdvertisements:
         advertisers, self._usable_by_node = self._usable_by_node, {}
         return {node: {} for node in advertisers}
 
-    def refused(self) -> list[Problem]:
-        """One problem for each member with rejected advertisements."""
-        return [verified.problem for _, verified in sorted(self._verified.items()) if verified.problem is not None]
+    def refused(self, down: Collection[NodeKey]) -> list[Problem]:
+        """One problem for each member with rejected advertisements. Those who are pruned, or whose daemon is `down`,
+        are left out: they cannot withdraw what an admin has revoked."""
+        running = sorted(self._verified.keys() - self.pruned - set(down))
+        return [problem for node in running if (problem := self._verified[node].problem)]
 
     def usable(self) -> Mapping[NodeKey, Advertisements]:
         return self._usable_by_node

@@ -49,6 +49,31 @@ def test_a_prefix_that_the_certificate_does_not_allow_is_not_advertised_and_rais
     assert "--prefix 2001:db9::/48" in problem.hint
 
 
+@pytest.mark.parametrize(("prefix", "stop"), [(LAN, f"unshare {LAN}"), (DEFAULT_ROUTE, "exit offer --stop")])
+@pytest.mark.parametrize("is_offline", [False, True])
+def test_an_offer_follows_its_permission_and_nobody_is_blamed(prefix: IPv6Network, stop: str, is_offline: bool) -> None:
+    world = Meshes("a")
+    mesh = world["a"]
+    one, gateway = world.add("one", "a"), world.add("gateway", "a", leading(prefix))
+    permitted = gateway.credentials[mesh.id]
+    world.settle()
+    offered = set(world.annexes[mesh.id][gateway.key])
+
+    gateway.alive = not is_offline
+    gateway.credentials[mesh.id] = mesh.founder("gateway", given=grant(prefixes=(), exit_allowed=False))
+    world.wait()
+    assert (one.vias(mesh), one.all_problems) == ({}, [])
+    gateway.alive = True
+    world.wait()
+    assert one.all_problems == []
+    (problem,) = gateway.all_problems
+    assert f"`smeg-cli {stop}` on gateway" in problem.hint
+
+    gateway.credentials[mesh.id] = permitted
+    world.wait()
+    assert (set(world.annexes[mesh.id][gateway.key]), gateway.all_problems) == (offered, [])
+
+
 def lie(prefix: str, hop_mesh: str, given: Grant) -> tuple[Daemon, Meshes]:
     """A member makes a false offer. Returns another node that has received it, and the meshes."""
     world = Meshes("a", "b")

@@ -37,8 +37,12 @@ from smeg.errors import LocalError, Problem
 from smeg.model.addressing.ipv4 import mapped, parse_mapped, unmapped
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.permission_rows import grant_as_json
+from smeg.model.routes.advertisement_labels import advertised
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
+from smeg.model.routes.problems import stop_command
 from smeg.model.settings import restrictions, tags
 from smeg.problems.clock_check import utc_text
+from smeg.problems.routes import ADVERTISE_REFUSED
 from smeg.util.core import Message
 from smeg.util.notation import first_few
 from smeg.util.replacing import replace
@@ -157,6 +161,10 @@ def _warnings(context: MeshContext, member: Member, arguments: GrantRequest) -> 
     others = [each for key, each in directory.members.items() if key != member.key]
     if is_revocation:
         yield from restricting.revocation_warnings(others)
+    is_exit_node = DEFAULT_ROUTE in advertised(context.facts.annexes.get(member.key, {}))
+    if is_revocation and arguments.get("exit") and is_exit_node:
+        message = f"{name} is still set to be an exit node, and reports a problem until that is turned off"
+        yield Problem(ADVERTISE_REFUSED.code, message, f"run `smeg-cli {stop_command(DEFAULT_ROUTE)}` on {name}")
     if not arguments.get("revoke"):
         yield from _service_warnings(context, name, arguments)
     if arguments.get("lasts"):

@@ -22,8 +22,10 @@ NO_TARGET_ANSWERS = routes.UPLINK_LOST.problem(
 
 
 def advertise_refused(prefix: IPv4Network | IPv6Network, mesh_name: str, own_name: str) -> Problem:
-    message = f"this node is set to advertise {prefix}, but its certificate in the mesh does not allow it"
-    return routes.ADVERTISE_REFUSED.problem(message, mesh=mesh_name, node=own_name, option=_grant_option(prefix))
+    offer = "be an exit node" if prefix == DEFAULT_ROUTE else f"advertise {prefix}"
+    message = f"this node is set to {offer}, but its certificate in the mesh does not allow it"
+    option, stop = _grant_option(prefix), stop_command(prefix)
+    return routes.ADVERTISE_REFUSED.problem(message, mesh=mesh_name, node=own_name, option=option, stop=stop)
 
 
 def offer_limited(prefix: IPv4Network | IPv6Network, mesh_name: str, own_name: str) -> Problem:
@@ -34,6 +36,11 @@ def offer_limited(prefix: IPv4Network | IPv6Network, mesh_name: str, own_name: s
 
 def _grant_option(prefix: IPv4Network | IPv6Network) -> str:
     return "--exit" if prefix == DEFAULT_ROUTE else f"--prefix {prefix}"
+
+
+def stop_command(prefix: IPv4Network | IPv6Network) -> str:
+    """The command of `smeg-cli` with which a node ends its own offer of a prefix."""
+    return "exit offer --stop" if prefix == DEFAULT_ROUTE else f"unshare {prefix}"
 
 
 def networks_lost(networks: Iterable[IPv6Network]) -> Problem:
