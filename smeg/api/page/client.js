@@ -5,6 +5,7 @@
 // because it works only from this machine's address in the mesh.
 
 import { inPageWords } from "./error_words.js";
+import { idempotencyKey, markAnswered } from "./repeats.js";
 
 export class ApiError extends Error {
   constructor(status, problem) {
@@ -82,6 +83,7 @@ export class Client {
   async request(method, path, content) {
     const headers = { ...this.headers };
     if (content !== undefined) headers["Content-Type"] = "application/json";
+    if (method !== "GET") headers["Idempotency-Key"] = idempotencyKey(method, path, content);
     let response;
     try {
       response = await fetch(`api/v2${path}`, { method, headers, body: JSON.stringify(content), cache: "no-store" });
@@ -90,6 +92,8 @@ export class Client {
     }
     const isJson = response.headers.get("Content-Type")?.startsWith("application/json");
     const answer = isJson ? await response.json() : await response.text();
+    // Any other error comes from a proxy, which may have forwarded the request.
+    if (response.ok || answer.error) markAnswered(headers["Idempotency-Key"]);
     if (!response.ok)
       throw new ApiError(response.status, answer.error ?? { code: "proxy", message: response.statusText });
     return answer;

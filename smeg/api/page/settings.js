@@ -1,9 +1,10 @@
 // The tab "Settings": this machine, its meshes, and the admins, join tokens, alerts and IPv4 setting of one mesh.
 
 import { alertState, fetchWebhooks } from "./alerts.js";
-import { close, open, requestButton } from "./dialog.js";
+import { requestButton } from "./dialog.js";
 import * as dialogs from "./dialogs.js";
 import { tokenList } from "./invitations.js";
+import { ipv4Setting } from "./ipv4.js";
 import { lookUpForm } from "./lookups.js";
 import { adminList } from "./members.js";
 import { button, card, hint, liveList } from "./panel.js";
@@ -16,13 +17,7 @@ export function showSettings(context) {
   const admins = liveList((answer) => adminList(client, world, mesh, answer, changed));
   const tokens = liveList((answer) => tokenList(client, mesh, answer, changed));
   const alerts = liveList((webhooks) => alertState(context, webhooks));
-  const ipv4 = liveList(({ meshes }) =>
-    ipv4Setting(
-      client,
-      meshes.find((one) => one.id === mesh.id),
-      changed,
-    ),
-  );
+  const ipv4 = liveList((shares) => ipv4Setting(client, shares, mesh.id, changed));
   const ofMesh = mesh && [
     card(
       "Admins",
@@ -52,32 +47,6 @@ export function showSettings(context) {
       ]);
     },
   };
-}
-
-function ipv4Setting(client, mesh, changed) {
-  if (!mesh) return [];
-  const { id, name, ipv4_for_all: isOn, ipv4_network: network } = mesh;
-  const path = `/meshes/${id}/ipv4`;
-  const turnOff = async () => {
-    await client.request("DELETE", path);
-    close();
-    changed(`IPv4 is turned off in ${name}`);
-  };
-  const warning = [
-    h("p", {}, `All members lose their addresses in ${network}, and connections that use them break.`),
-    hint("The addresses stay as long as a member shares an IPv4 subnet or requests IPv4."),
-  ];
-  const action = isOn
-    ? button("Turn off IPv4…", () => open(`Turn off IPv4 in ${name}?`, warning, "Turn off", turnOff, true), "danger")
-    : requestButton(
-        "Turn on IPv4",
-        () => client.request("PUT", path),
-        () => changed(`IPv4 is turned on in ${name}`),
-      );
-  const state = isOn
-    ? `Every member of ${name} gets an IPv4 address in ${network}, beside its IPv6 address.`
-    : `Members of ${name} get IPv4 addresses only while one of them shares an IPv4 subnet or requests IPv4.`;
-  return [hint(state), h("p", { class: "beside" }, action)];
 }
 
 function thisMachine({ client, world, mesh, changed, signOut }) {
