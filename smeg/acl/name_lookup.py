@@ -15,6 +15,7 @@ from smeg.acl.entities import ID_LENGTH, Entity, Kind, as_network, host_name_res
 from smeg.acl.guests import NON_GUESTS
 from smeg.acl.parser import ALL, INTERNET, PREFIXES, Rules
 from smeg.documents.addresses import overlay_prefix
+from smeg.model.settings.owners import owner_of
 
 MAX_GUESSES = 20
 """Unknown names that get a "did you mean". Each is compared with the names of all members."""
@@ -129,6 +130,8 @@ class NameLookup:
         close: list[str] = []
         if len(self.mistakes) < MAX_GUESSES:
             close += [f"tag:{name}" for host in self._hosts if name in host.tags]
+            owners = (owner_of(host.tags) for host in self._hosts)
+            close += [f"user:{name}" for owner in owners if owner and owner.name == name]
             if name in self._sites:
                 close.append(f"site:{name}")
             if name in ("any", "everyone", "everybody"):

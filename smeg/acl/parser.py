@@ -47,6 +47,7 @@ _NAMES = "a member, a group, tag:NAME, a network such as 192.168.1.0/24, all or 
 _PORTS = "ports such as 443, 8000-8100, 53/udp, ssh or icmp"
 _RULE_KEYS = ("from", "to", "ports")
 _TEST_KEYS = ("from", "to", "port", "reach")
+_DENYING_KEYS = ("deny", "block", "drop", "reject", "except", "exclude", "not")
 _T = TypeVar("_T")
 
 
@@ -222,14 +223,37 @@ class RulesParser(YamlReader):
 
     def _mapping(self, node: Node, where: str, keys: tuple[str, ...]) -> Entries:
         entries = self._entries(node, where, f"a mapping with {', '.join(keys)}")
+        for key, values in self._lists_without_brackets(node, keys).items():
+            mistake = f"is a list without brackets (did you mean [{', '.join(values)[:200]}]?)"
+            self.add_mistake(entries[key][0], key, mistake, "[ ] around several values")
+            for value in values[1:]:
+                entries.pop(value, None)
         for name in entries.keys() - set(keys):
             similar = get_close_matches(name.lower()[:40], keys, 1)
             expected = f"{DID_YOU_MEAN} {similar[0]}?" if similar else f"one of {', '.join(keys)}"
-            if name.lower() in ("deny", "block", "drop", "reject", "except", "exclude", "not"):
+            if name.lower() in _DENYING_KEYS:
                 expected = "only what is allowed, because everything else is refused"
             line, _ = entries.pop(name)
             self.add_mistake(line, where, f"has the unknown key {shown_key(name)}", expected)
         return entries
+
+    def _lists_without_brackets(self, node: Node, keys: tuple[str, ...]) -> dict[str, list[str]]:
+        """The values that the author meant, by key. To YAML, `{ports: 80, 443}` has the key 443, without a value."""
+        if not isinstance(node, MappingNode) or not node.flow_style:
+            return {}
+        found: dict[str, list[str]] = {}
+        values: list[str] = []
+        for key, value in node.value:
+            word = key.value if isinstance(key, ScalarNode) else ""
+            has_colon = ":" in self._text[key.end_mark.index : value.start_mark.index]
+            is_value = re.fullmatch(r"\w[\w./:-]*", word) and word.lower() not in _DENYING_KEYS
+            if word in keys and isinstance(value, ScalarNode):
+                values = found[word] = [value.value]
+            elif is_value and not has_colon:
+                values.append(word)
+            else:
+                values = []
+        return {key: values for key, values in found.items() if len(values) > 1}
 
     def _list(self, entries: Entries, name: str) -> list[Node]:
         line, node = entries.get(name, (0, None))

@@ -51,7 +51,9 @@ def read_reach(text: str) -> Reach:
 
 def _unreadable(text: str, reason: str) -> LocalError:
     hint = "give a machine, tag or subnet, and optionally ports: nas, nas:ssh, tag:web:80,443 or 10.0.0.0/24:53/udp"
-    return LocalError("bad-argument", f"cannot read {short_repr(text)} as a destination: {reason}", hint)
+    return LocalError("bad-argument", f"cannot read {short_repr(text)} as a destination: {reason}", hint).about(
+        "reach", reason
+    )
 
 
 def _destination(text: str) -> str:

@@ -15,7 +15,7 @@ from smeg.acl.entities import Entity
 from smeg.acl.name_lookup import Diagnostics
 from smeg.acl.parser import Rules
 from smeg.model.settings import owners
-from smeg.util.dns_labels import label_or_text
+from smeg.util.dns_labels import label_or_text, readable
 
 PREFIX = "user:"
 _SELF = f"{PREFIX}self"
@@ -74,7 +74,12 @@ def with_owner_tags(text: str, names: Names) -> str:
 
 
 def with_user_names(text: str, names: Names) -> str:
-    return _replace_words(text, {tag: user for user, tag in _tags_by_user(names).items()})
+    return _replace_words(text, {tag: _as_typed(user) for user, tag in _tags_by_user(names).items()})
+
+
+def _as_typed(user: str) -> str:
+    """The readable form, if `with_owner_tags` can translate that back."""
+    return readable(user) if _WORD.fullmatch(readable(user)) else user
 
 
 def owner_ids(names: Names) -> dict[str, str]:

@@ -279,6 +279,9 @@ def parse_prefix(text: str) -> IPv6Network:
 
 def parse_granted_prefix(text: str) -> IPv4Network | IPv6Network:
     """Parse an IPv4 or IPv6 prefix, such as one that a node is allowed to advertise. Raises `ValueError`."""
+    if re.fullmatch(r"[0-9]+(\.[0-9]+){3}", text):
+        example = f"{text.rpartition('.')[0]}.0/24"
+        raise ValueError(f"is {short_repr(text)}, which has no length (a subnet is {example}; one address ends in /32)")
     if not _is_ipv4(text):
         return parse_prefix(text)
     try:

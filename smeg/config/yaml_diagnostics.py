@@ -28,6 +28,7 @@ _LINE = rf"""(?x)
 _RESERVED = "!&*%@`|>,]}"
 _BRACKETED = r"\[[^\[\]]*\]|\{[^{}]*\}"
 _RESERVED_IN_LIST = r"\[(?:.*,)? *[!&*%@`]"
+_FURTHER_KEY = r"(?:\[[^\[\]]*\]|[^\s,'\"\[{]+), *[\w-]+: "
 _WRONG_SEPARATOR = r"(?P<key>[\w-]+)[ ]*(?P<sign>[:=\uff1a])[ ]*(?P<value>[^\s:].*)"
 
 
@@ -74,6 +75,8 @@ def _diagnose_line(line: str) -> Diagnosis | None:
     if key is None:
         is_list_item = line.lstrip().startswith("- ")
         return _quoting_mistake("", value) if is_list_item else _separator_mistake(value)
+    if re.match(_FURTHER_KEY, value):
+        return Diagnosis("the line has several keys without { }", "one key per line, or { } around all of them")
     if diagnosis := _quoting_mistake(f"{key}: ", value):
         return Diagnosis(f"{key[:60]}: {diagnosis.mistake}", diagnosis.expected)
     return None

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from contextlib import suppress
 
 import yaml
 from yaml.nodes import Node, ScalarNode, SequenceNode
 
 from smeg.config.yaml_diagnostics import LINE_BREAK, diagnose
+from smeg.config.yaml_structure import Finding, missing_colon, missing_comma, unmatched_bracket, wrong_indentation
 from smeg.util.notation import short_repr
 from smeg.util.text_decoding import UNDECODED, encoding_problem, with_straight_quotes
 
@@ -82,14 +84,29 @@ def _index_of_excess_nesting(text: str) -> int | None:
 def _report_syntax_error(text: str, error: yaml.MarkedYAMLError, line: int, report: ReportMistake) -> None:
     """Report the line that the user has to change, or PyYAML's own message if that line cannot be found."""
     last = error.problem_mark.line if error.problem_mark else line
-    first = error.context_mark.line if error.context_mark else last
-    found = diagnose(text, min(first, last), last)
+    found = _find_cause(text, error.context_mark or error.problem_mark, error.problem_mark)
     if found is not None:
         index, (what, instead) = found
         report(index + 1, what, instead)
     else:
         message = f"{error.context or ''} {error.problem or ''}"
         report(last + 1, " ".join(message.split()), "")
+
+
+def _find_cause(text: str, context: yaml.Mark | None, problem: yaml.Mark | None) -> Finding | None:
+    """PyYAML gave up at `problem`, in something that began at `context`."""
+    if context is None or problem is None:
+        return None
+    with suppress(yaml.YAMLError, ValueError, OverflowError):  # The errors of the scanner, as in `compose`.
+        bracket = unmatched_bracket(yaml.scan(text, _Loader))
+        if bracket and bracket[0] <= problem.line:
+            return bracket
+    return (
+        diagnose(text, min(context.line, problem.line), problem.line)
+        or missing_comma(text, context, problem)
+        or missing_colon(text, context, problem)
+        or wrong_indentation(text, problem)
+    )
 
 
 def explain_non_mapping(text: str, node: Node, expected: str, subject: str = "") -> tuple[int, str, str]:

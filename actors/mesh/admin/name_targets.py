@@ -15,7 +15,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from actors.mesh.context import MeshContext
 from actors.mesh.lookup import find_member, member_at
 from smeg.documents.keys import NodeKey
-from smeg.errors import LocalError
+from smeg.errors import LocalError, about_field
 from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsRecord, DnsServer, SplitDnsOptions, SubnetHost
 from smeg.util.dns_labels import label_or_text
 from smeg.util.domains import without_zone
@@ -34,18 +34,26 @@ class TargetFinder:
         self._site = label_or_text(site or "")
 
     def address_record(self, key: str, text: str) -> DnsRecord:
-        target = self._find(text)
+        with about_field("target"):
+            target = self._find(text)
         if self._site and not isinstance(target, SubnetHost):
-            raise LocalError("bad-argument", f"{text[:60]!r} is a member", "a name of a member needs no site")
+            raise LocalError("bad-argument", f"{text[:60]!r} is a member", "a name of a member needs no site").about(
+                "site"
+            )
         return DnsRecord(key, target)
 
     def split_dns_record(self, key: str, first_text: str, second_text: str | None) -> DnsRecord:
-        first = self._server(first_text)
-        second = self._server(second_text) if second_text else None
+        with about_field("target"):
+            first = self._server(first_text)
+        with about_field("second"):
+            second = self._server(second_text) if second_text else None
         if first == second:
-            raise LocalError("bad-argument", "the second server is the same as the first", "leave it out")
+            raise LocalError("bad-argument", "the second server is the same as the first", "leave it out").about(
+                "second"
+            )
         if self._site and self._site not in self._context.facts.sites.names:
-            raise LocalError("bad-argument", f"no subnet is shared at the site {self._site[:63]}", _SITES_HINT)
+            message = f"no subnet is shared at the site {self._site[:63]}"
+            raise LocalError("bad-argument", message, _SITES_HINT).about("site")
         # A `SubnetHost` carries its own site.
         has_member = any(each is not None and not isinstance(each.host, SubnetHost) for each in (first, second))
         options = SplitDnsOptions(first.port, second, site=self._site if has_member else "")
@@ -68,6 +76,8 @@ class TargetFinder:
             return self._subnet_host(service.address, self._site)
         with suppress(ValueError):
             return self._subnet_host(ip_address(text), self._site)
+        if re.fullmatch(r"[0-9]+(\.[0-9]+){2,}", text):  # The name of a machine has at most one dot.
+            raise LocalError("bad-argument", f"{text[:60]!r} is not an IPv4 address", "give four numbers up to 255")
         label, _, site = text.partition(".")  # A host at a site has a name such as 192-168-1-20.SITE.
         if site and self._site in ("", site):
             with suppress(ValueError):
@@ -85,5 +95,5 @@ class TargetFinder:
             raise LocalError("bad-argument", message, _SITES_HINT)
         if len(found) > 1:
             message = f"several sites have the address {address}: {', '.join(each.site for each in found)}"
-            raise LocalError("bad-argument", message, "choose one with --site")
+            raise LocalError("bad-argument", message, "choose one with --site").about("site")
         return found[0]

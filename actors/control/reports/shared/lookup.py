@@ -20,7 +20,7 @@ from smeg.dns.external_domains import ExternalDomains
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.errors import LocalError
+from smeg.errors import LocalError, about_field
 from smeg.model.devices.device_names import describe_device, find_device
 from smeg.model.membership.name_resolution import (
     Candidate,
@@ -264,6 +264,7 @@ def node_label(text: str) -> str:
         raise LocalError("bad-name", f"the name {error}", f"a name is {LABEL_RULE}") from None
 
 
+@about_field("name")
 def check_name_is_free(name: str, view: MeshView, own: NodeKey, wall: int) -> None:
     """Raises `LocalError` if this node (`own`) cannot take a name, because it resolves to something else."""
     if view.record_name(own) == name:
@@ -281,5 +282,6 @@ def _taken_by_member(name: str, holder: Member, view: MeshView) -> LocalError:
     hint = "choose another name"
     if holder.key in view.pruned:
         hint += f"; if that node is gone for good, run `smeg-cli evict {view.name} {short_id}` on an admin"
-    owner = f"name of {short_id}" if name == holder.record.name else f"alias of {holder.record.name}, {short_id}"
-    return LocalError("name-taken", f"in {view.name}, {name} is the {owner}", hint)
+    owner = "name of another machine" if name == holder.record.name else f"alias of {holder.record.name}"
+    offline = ", which is offline" if holder.key in view.pruned else ""
+    return LocalError("name-taken", f"in {view.name}, {name} is the {owner}{offline}", hint)
