@@ -173,8 +173,8 @@ def test_asking_at_the_full_rate_delays_no_failure_detection():
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 def test_asking_3000_members_takes_under_6_minutes():
-    # Simulating the usual heartbeats of so many would take most of the time.
-    fleet = Fleet(3000, peers=30, heartbeat_interval=600.0, repair_interval=3600.0, fast_detection=False)
+    # Simulating the usual heartbeats of so many would take most of the time. Beyond 300 s, clients would hang up.
+    fleet = Fleet(3000, peers=30, heartbeat_interval=280.0, repair_interval=3600.0, fast_detection=False)
     replies = fleet.ask_all(fleet.hosts[:-1])
     assert fleet.run(360, lambda: len(replies) == 2999)
     assert not any(reply.problem for reply in replies)

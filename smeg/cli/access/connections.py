@@ -26,7 +26,9 @@ _COLUMNS: dict[str, Cell[ConnectionRow]] = {
 @click.option("--from", "source", type=NODE_OR_DEVICE, metavar="NAME", help="Only this machine, address or network.")
 @with_settings
 def connections(settings: CliSettings, mesh: str, node: str | None, denied: bool, source: str | None) -> None:
-    """List who has connected to this machine in the last week, and who was denied.
+    """List who has connected to a machine, and who was denied.
+
+    It covers the last week, by default on this machine.
 
     `allowed` passed all firewalls, even if nothing listens. `denied` did not pass, and the access rules forbid it.
     `blocked` did not pass although they allow it: the cause is the machine's own firewall, or earlier rules.
