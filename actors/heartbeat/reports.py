@@ -47,7 +47,7 @@ class LivenessReports:
         self._pruned: frozenset[NodeKey] = frozenset()
         self._down: frozenset[NodeKey] = frozenset()
         self._unseen: frozenset[NodeKey] = frozenset()
-        """The pruned members that have answered no roll call since this node last woke up from a suspend."""
+        """The pruned members that have answered no roll call since this node started, or woke up from a suspend."""
         self.own_endpoints: tuple[Endpoint, ...] = ()
         self._first_contact: m.FirstContact | None = None
         self._heard_at = inf
@@ -119,7 +119,8 @@ class LivenessReports:
             still_unseen = self._unseen & pruned
             # A member that was down counts as seen, because its host kept answering.
             newly_lost = pruned - self._pruned - self._down
-            newly_unseen = {key for key in newly_lost if not self._roll_call.answered_after(key, self._epoch_at_wakeup)}
+            watching_since = max(self._epoch_at_wakeup, self._roll_call.joined_epoch)
+            newly_unseen = {key for key in newly_lost if not self._roll_call.answered_after(key, watching_since)}
             self._unseen = interned(still_unseen | newly_unseen)
 
         self._pruned = pruned

@@ -67,6 +67,8 @@ class RollCall:
         self.batch_time = min(BATCH_TIME, interval / 8)
         self.epoch = 0
         self._checked_epoch = 0
+        self.joined_epoch = 0
+        """The epoch that was under way when this node joined the roll call, so that its answers may be older."""
         self._member_lists: list[Ranks] = [Ranks.of(())]
         """The current list, followed by earlier ones."""
         self._expected_members = Ranks.of(())
@@ -125,6 +127,8 @@ class RollCall:
 
     def enter(self, epoch: int, now: float, on_behalf_of: Iterable[NodeKey] = ()) -> None:
         """Answer a new epoch, also on behalf of other members."""
+        if not self.epoch or epoch - self.epoch > SILENT_EPOCHS:
+            self.joined_epoch = epoch
         self.epoch = epoch
         self._epochs[epoch] = _Epoch(seen_at=now, answered=self.ranks.bits((self._own, *on_behalf_of)))
         self._epochs = {number: each for number, each in self._epochs.items() if number > epoch - KEPT_EPOCHS}

@@ -54,3 +54,19 @@ def test_a_member_that_went_while_this_node_was_away_has_no_time(away) -> None:
     observer.start()
     world.run(60)
     assert presence(observer, laptop) == ("offline", None)
+
+
+@pytest.mark.parametrize("restarted", [0, 1])
+@pytest.mark.parametrize("before_restart", [1, 8, 40])
+def test_a_restart_just_after_a_failure_is_not_taken_for_its_time(restarted: int, before_restart: int) -> None:
+    world = formed_mesh(3)
+    observer, laptop = world.hosts[restarted], world.hosts[2]
+    world.run(20)
+    laptop.crash()
+    world.run(before_restart)
+    seen_before = presence(observer, laptop)[1]
+    observer.crash()
+    world.run(2)
+    observer.start()
+    world.run(120)
+    assert presence(observer, laptop) == ("offline", seen_before)
