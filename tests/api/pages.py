@@ -11,7 +11,7 @@ from tests.api.api_service import Service
 from tests.helpers.nodes import GENEROUS, wait_for
 
 if TYPE_CHECKING:
-    from playwright.sync_api import Browser, Locator, Page
+    from playwright.sync_api import Browser, ConsoleMessage, Locator, Page
 
 
 @contextmanager
@@ -33,7 +33,7 @@ def opened(
     page = context.new_page()
     errors: list[str] = []
     page.on("pageerror", lambda error: errors.append(str(error)))
-    page.on("console", lambda message: errors.append(message.text) if message.type == "error" else None)
+    page.on("console", lambda message: errors.append(message.text) if _is_error(message) else None)
     page.on(
         "request", lambda request: None if request.url.startswith((api.url, "data:")) else errors.append(request.url)
     )
@@ -42,6 +42,12 @@ def opened(
     with context:
         yield page
     assert [error for error in errors if not any(f"status of {status} " in error for status in refused)] == []
+
+
+def _is_error(message: ConsoleMessage) -> bool:
+    # Daemons without an interface record no connections, and the page asks an exit node for them by itself.
+    is_not_recorded = message.location["url"].endswith("/connections") and "status of 409 " in message.text
+    return message.type == "error" and not is_not_recorded
 
 
 def until(page: Page, condition: str) -> None:

@@ -6,12 +6,14 @@
 //   graph.js               the tab "Map"; layout.js positions the nodes, and painting.js and labels.js draw them
 //   detail.js, actions.js  the side panel for one machine, and its buttons; overview.js is the panel without a machine
 //   paths.js               the path between two nodes
+//   health.js              the problems of each machine; answers.js asks the members
 //   frame.js, attention.js the choice of a mesh, filters and the legend; problems and notes
 //
 // Forms and dialogs (dialog.js) call the API (client.js).
 
 import { changeAccess } from "./access.js";
 import { actions } from "./actions.js";
+import { Answers } from "./answers.js";
 import { PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
 import { showAttention } from "./attention.js";
 import { clickEnded } from "./clicks.js";
@@ -21,9 +23,10 @@ import { addDevice } from "./devices.js";
 import * as dialogs from "./dialogs.js";
 import * as frame from "./frame.js";
 import { Graph } from "./graph.js";
+import { followHealth, showHealth } from "./health.js";
 import * as invitations from "./invitations.js";
 import { showOverview } from "./overview.js";
-import { describePath } from "./paths.js";
+import { pathPanel } from "./paths.js";
 import { showSelection } from "./selection.js";
 import { NARROW, Table } from "./table.js";
 import { currentTab, goTo, markTab, TAB_SHORTCUTS } from "./tabs.js";
@@ -34,13 +37,15 @@ import { World } from "./world.js";
 const REFRESH_INTERVAL = 5000; // milliseconds between two refreshes
 const RECONNECT_DELAY = 2000; // milliseconds until the event stream is opened again
 const EVENT_DELAY = 400; // milliseconds from an event to the refresh, because several events often come together
+const ANSWER_DELAY = 250; // the same from a member's answer to its display
 
 const world = new World();
 const keptPanels = new WeakMap(); // for each client, its panels by their keys
-const view = { mesh: null, chosen: null };
+const view = { mesh: null, chosen: null, path: [] }; // `path` has the ids of its two ends
 let client = null;
 let panel = null; // the content of the current tab, if that is neither the table nor the map
 let timer = 0;
+let answerTimer = 0;
 let stream = null; // the AbortController of the event stream
 let lastRefresh = 0; // the number of the last refresh; answers to earlier ones are dropped
 
@@ -53,6 +58,8 @@ const table = new Table(byId("table"), {
   onselect: () => showSelection(client, table, changed),
   onextend: (node) => changeAccess(client, world, node, changed),
 });
+const path = pathPanel(world, clearPath);
+byId("path").append(...path.parts);
 
 // Getting data.
 
@@ -109,6 +116,14 @@ async function followEvents() {
 
 // Showing data.
 
+function showAnswersSoon() {
+  answerTimer ||= setTimeout(async () => {
+    await clickEnded();
+    answerTimer = 0;
+    show();
+  }, ANSWER_DELAY);
+}
+
 function show() {
   const tab = currentTab();
   markTab(tab);
@@ -116,11 +131,14 @@ function show() {
   frame.showMeshes(world, tab.meshes, tab.meshes === "one" ? currentMesh()?.id : view.mesh, selectMesh);
   showAttention(world.status, { showStates, showRules });
   byId("invite").disabled = byId("add-phone").disabled = !world.meshes.length;
+  followHealth(world);
+  showHealth(world, view.mesh);
   table.show(world, view.mesh);
   if (tab.name === "map") showMap();
   refilter();
   if (view.chosen && !world.nodes.has(view.chosen)) choose(null);
   showSidePanel();
+  followPath();
   showPanel(tab);
   frame.showEmpty(world, tab, {
     invite,
@@ -238,19 +256,22 @@ function choose(id, second = false) {
 }
 
 function clearPath() {
-  graph.highlightedPath = [];
-  byId("path").hidden = true;
-  graph.draw();
+  view.path = [];
+  followPath();
 }
 
-async function showPath(from, to) {
+function showPath(from, to) {
   if (!from || from === to) return;
-  const { ids, parts } = await describePath(client, world, from, to).catch((error) => ({ parts: [errorText(error)] }));
-  graph.highlightedPath = ids ?? [];
+  view.path = [from, to];
+  followPath();
+}
+
+function followPath() {
+  const [from, to] = view.path.map((id) => world.nodes.get(id));
+  const isOpen = Boolean(from && to) && !currentTab().panel;
+  byId("path").hidden = !isOpen;
+  graph.highlightedPath = isOpen ? path.show(from, to) : [];
   graph.draw();
-  const close = h("button", { class: "icon", type: "button", "aria-label": "Close", onclick: clearPath }, "×");
-  byId("path").replaceChildren(...parts, close);
-  byId("path").hidden = false;
 }
 
 function changed(text) {
@@ -339,6 +360,7 @@ addEventListener("hashchange", show);
 function signOut(message) {
   storeToken("");
   client = null;
+  world.answers?.stop();
   clearTimeout(timer);
   dialogs.askToken(begin, message);
 }
@@ -348,6 +370,7 @@ async function begin(token) {
   const { events } = await candidate.get("/events?last=200");
   storeToken(token);
   client = candidate;
+  world.answers = new Answers(client, showAnswersSoon);
   dialogs.close();
   world.events = events.reverse();
   await refresh();

@@ -13,11 +13,11 @@ const any = (has) => (lines) => lines.some((line) => has(line.row));
 
 // The badges beside a name, by the marks of world.js. The details show the other marks.
 const BADGES = {
+  problems: "problems",
   self: "this machine",
   admin: "admin",
   temporary: "temporary",
   exit: "exit node",
-  "in use": "in use",
   sharing: "subnet router",
   bridge: "bridge",
 };

@@ -2,6 +2,8 @@
 
 import { copyable } from "./clipboard.js";
 import { badges } from "./columns.js";
+import { connectionParts } from "./connections.js";
+import { healthParts } from "./health.js";
 import { readable } from "./names.js";
 import { dot, meaningOf } from "./signs.js";
 import { eventEntries } from "./timeline.js";
@@ -23,7 +25,7 @@ export function showDetail(container, world, id, { actions }) {
       h("h2", {}, readable(node.name)),
       h("p", {}, dot(node.state), h("span", {}, status), badges(node.marks, node.first)),
     ),
-    node.state === "online" ? null : h("p", { class: "hint" }, meaningOf(node)),
+    node.state === "online" && !node.marks.has("phone") ? null : h("p", { class: "hint" }, meaningOf(node)),
     unreachedReason(node),
     node.first.description ? h("p", { class: "description" }, node.first.description) : null,
     h("p", { class: "buttons" }, actions(node)),
@@ -86,7 +88,11 @@ function inMesh(world, node, mesh, row, elapsed) {
     const lines = fields.filter(([, value]) => value).flatMap(fieldLines);
     return lines.length ? [h("h3", {}, title + where), h("dl", { class: title.toLowerCase() }, lines)] : [];
   });
-  return h("div", {}, parts);
+  if (isPhone || row.isOut) return h("div", {}, parts);
+  const asked = (title, content) =>
+    content.length ? [h("h3", {}, title + where), h("div", { class: "asked" }, content)] : [];
+  const problems = asked("Problems", healthParts(world, row));
+  return h("div", {}, problems, parts, asked("Incoming connections", connectionParts(world, row)));
 }
 
 const fieldLines = ([name, value, isCopyable]) => [

@@ -4,21 +4,32 @@ import { form, requestButton } from "./dialog.js";
 import { table } from "./lookups.js";
 import { allowAndShowCommand, machineField } from "./other_machine.js";
 import { card, empty, hint, liveList } from "./panel.js";
+import { exitUsersInWords } from "./users.js";
 import { clock, h, stateWord } from "./words.js";
 
 const ABOUT =
   "An exit node routes a machine's internet traffic. While it is unreachable, a kill switch blocks that traffic.";
 
 export function exitCards(context) {
-  const list = liveList(([present, own]) => exitList(context, present, own));
+  const list = liveList((data) => exitList(context, ...data));
   const offer = offerForm(context);
   return {
     parts: [card("Exit nodes", hint(ABOUT), list.element), card("Add an exit node", offer.element)],
     async refresh() {
       offer.refresh();
-      list.show([await context.client.get("/exits"), context.world.ownName]);
+      const present = await context.client.get("/exits");
+      const users = present.exits.map((exit) => usersOf(context.world, exit));
+      const ownExits = [...(context.world.self?.rows.values() ?? [])].filter((row) => row.exit);
+      const ownUsers = ownExits.map((row) => exitUsersInWords(context.world, row));
+      list.show([present, context.world.ownName, users, ownUsers]);
     },
   };
+}
+
+function usersOf(world, exit) {
+  const mesh = world.meshes.find(({ name }) => name === exit.mesh);
+  const row = world.nodes.get(exit.node)?.rows.get(mesh?.id);
+  return row ? exitUsersInWords(world, row) : "unknown";
 }
 
 function outcome(own, name, { problem, notes }) {
@@ -26,7 +37,7 @@ function outcome(own, name, { problem, notes }) {
   return [`The internet traffic of ${own} goes through ${name}`, ...notes.map((note) => note.message)].join(", but ");
 }
 
-function exitList({ client, changed }, present, own) {
+function exitList({ client, changed }, present, own, users, ownUsers) {
   const { uses, offers, paused_until: pausedUntil, exits, withheld, exceptions } = present;
   const isSet = Boolean(uses || pausedUntil);
   const stop = (label, path, message, kind) =>
@@ -49,7 +60,7 @@ function exitList({ client, changed }, present, own) {
       },
       (result) => changed(outcome(own, name, result)),
     );
-  const rows = exits.map((row) => ({ ...row, state: stateWord(row.state), IPv4: row.ipv4 }));
+  const rows = exits.map((row, at) => ({ ...row, state: stateWord(row.state), IPv4: row.ipv4, users: users[at] }));
   const hasOthers = exits.some((row) => row.state !== "self");
   const buttons = [
     isSet && stop("Stop using it", "/exits/used", `${own} no longer uses an exit node`),
@@ -58,10 +69,11 @@ function exitList({ client, changed }, present, own) {
   ].filter(Boolean);
   return [
     rows.length
-      ? table(rows, [["name", "Machine"], "mesh", ["state", "Status"], "IPv4", ["used", "In use"]], (row) =>
+      ? table(rows, [["name", "Machine"], "mesh", ["state", "Status"], "IPv4", ["users", "Used by"]], (row) =>
           row.state === stateWord("self") ? null : use(row),
         )
       : empty(offers ? `${own} is set up as an exit node. No other member is one.` : "No exit nodes yet."),
+    ownUsers.map((words) => h("p", {}, `Users of ${own}: ${words}.`)),
     withheld.length ? [h("p", {}, "Currently not advertised:"), table(withheld, ["name", "mesh", "reason"])] : null,
     hasOthers && [
       h(

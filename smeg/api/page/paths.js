@@ -1,72 +1,104 @@
-// The path between two nodes. For a path from this node, the daemon knows each step. Other paths can only be guessed
-// from the members and their peers.
+// The path between two machines. The daemon traces a path from this machine. For any other, each member on the way is
+// asked for its next hop. What nobody answers is unknown, and never guessed.
+//
+// A finding is {ids, isComplete, isBroken, summary, at, steps, attempts}. `ids` are the nodes that packets are known to
+// pass, and `at` is the time of the oldest answer.
 
 import { table } from "./lookups.js";
-import { h } from "./words.js";
+import { liveList } from "./panel.js";
+import { obstacle, reportPath, silence } from "./questions.js";
+import { clock, commands, h, path, statusWords } from "./words.js";
 
-// Returns the ids of the nodes on the path, or null if there is none, and the elements that describe it.
-export async function describePath(client, world, from, to) {
-  const {
-    ids,
-    summary,
-    steps = [],
-    attempts = [],
-  } = from === world.self?.id
-    ? await traced(client, world, from, to)
-    : { ids: pathBetween(world, from, to), summary: "Estimated from the member list" };
-  const names = (ids ?? [from, to]).map((id) => world.nodes.get(id)?.name ?? "?");
+const MAX_AGE = 10; // seconds after which an open path is asked for again
+const MAX_HOPS = 4;
+const UP = ["online", "unreachable", "daemon-down", "unknown"];
+const ASKING = "Asking…";
+
+// Makes the content of the panel. Its `show` gets two nodes, and returns the ids on their path if that is known.
+export function pathPanel(world, onclose) {
+  const description = liveList(describe);
+  const time = h("small", { "aria-live": "off" });
+  const close = h("button", { class: "icon", type: "button", "aria-label": "Close", onclick: onclose }, "×");
+  const show = (from, to) => {
+    const { at, ...finding } = find(world, from, to);
+    description.show({ ...finding, title: titleOf(world, from.id, to.id, finding) });
+    time.textContent = at ? `As of ${clock(at)}` : "";
+    return finding.isComplete ? finding.ids : [];
+  };
+  return { parts: [description.element, time, close], show };
+}
+
+function titleOf(world, from, to, { ids = [], isComplete, isBroken }) {
+  const nameOf = (id) => world.nodes.get(id).name;
+  if (isBroken) return `No path from ${nameOf(from)} to ${nameOf(to)}`;
+  if (isComplete) return ids.map(nameOf).join(" → ");
+  if (ids.length > 1) return [...ids.map(nameOf), "unknown", nameOf(to)].join(" → ");
+  return `The path from ${nameOf(from)} to ${nameOf(to)} is unknown`;
+}
+
+function describe({ title, summary, steps = [], attempts = [] }) {
   const items = steps.map((step) => h("li", {}, h("b", {}, step.to), h("small", {}, step.rule)));
-  const parts = [
-    h("b", {}, ids ? names.join(" → ") : `No path from ${names[0]} to ${names.at(-1)}`),
-    h("small", {}, summary),
-    items.length ? h("ol", {}, items) : null,
-    attempts.length ? table(attempts, ["endpoint", "by", "result"]) : null,
+  return [
+    h("p", {}, h("b", {}, title), h("small", {}, commands(summary))),
+    items.length && h("ol", {}, items),
+    attempts.length && table(attempts, ["endpoint", "by", "result"]),
   ];
-  return { ids, parts: parts.filter(Boolean) };
 }
 
-async function traced(client, world, from, to) {
-  const { address } = world.nodes.get(to).first;
-  const { reached, problem, steps, endpoints } = await client.get(`/why?destination=${encodeURIComponent(address)}`);
-  if (!reached) return { ids: null, summary: problem, steps, attempts: endpoints };
+function find(world, from, to) {
+  const down = [from, to].find((node) => !UP.includes(node.state));
+  if (down) {
+    const status = down.state === "never-connected" ? "has never connected" : `is ${statusWords({ status: down.state })}`;
+    return { isBroken: true, summary: `${down.name} ${status}` };
+  }
+  if (from === world.self) return traced(world, from, to);
+  const shared = [...from.rows.keys()].filter((mesh) => to.rows.has(mesh));
+  if (!shared.length) return { summary: "They are in different meshes" };
+  const mesh = shared.find((one) => world.ownRow(one)?.admin) ?? shared[0];
+  // A device has only the tunnel to its peer.
+  const memberOf = (node) => (node.marks.has("phone") ? world.nodes.get(node.first.peer) : node)?.rows.get(mesh);
+  const [first, last] = [memberOf(from), memberOf(to)];
+  if (!first || !last) return { summary: "The peer of the device is not known" };
+  const found = asked(world, first, last);
+  return { ...found, ids: [...new Set([from.id, ...found.ids, ...(found.isComplete ? [to.id] : [])])] };
+}
+
+function traced(world, from, to) {
+  const answer = world.answers.recent(`/why?destination=${encodeURIComponent(to.first.address)}`, MAX_AGE);
+  if (!answer?.value) return { summary: answer?.error.message ?? ASKING };
+  const { reached, problem, steps, endpoints } = answer.value;
+  if (!reached) return { isBroken: true, summary: problem, at: answer.at, steps, attempts: endpoints };
   const between = steps.slice(0, -1).flatMap((step) => world.members.find((node) => node.name === step.to)?.id ?? []);
-  return { ids: [from, ...between, to], summary: "From the routes of this machine", steps };
+  const summary = "From the routes of this machine";
+  return { ids: [from.id, ...between, to.id], isComplete: true, summary, at: answer.at, steps };
 }
 
-// The path with the fewest tunnels. Peers of a mesh reach each other, and clients and phones the peers in their `via`.
-function pathBetween(world, from, to) {
-  const before = new Map([[from, null]]);
-  const queue = [from];
-  while (queue.length) {
-    const at = queue.shift();
-    if (at === to) break;
-    for (const next of neighbours(world, at, to)) {
-      if (!before.has(next)) {
-        before.set(next, at);
-        queue.push(next);
-      }
-    }
+// `first` and `last` are rows of members in one mesh.
+function asked(world, first, last) {
+  const ids = [first.node];
+  const sentences = [];
+  let at;
+  const finding = (more, ...words) => ({ ids, at, summary: [...sentences, ...words].join(". "), ...more });
+  for (let hop = first; hop !== last; ) {
+    const name = hop.name;
+    const why = obstacle(world, hop);
+    if (why) return finding({}, `Not asked: ${why}`);
+    const answer = world.answers.recent(reportPath(hop, last), MAX_AGE);
+    if (!answer) return finding({}, ASKING);
+    at = Math.min(at ?? Infinity, answer.at);
+    const reported = answer.value?.path;
+    if (!reported) return finding({}, silence(hop, answer) ?? `${name} does not know ${last.name}`);
+    const reason = reported.reason && ` (${reported.reason})`;
+    sentences.push(`${name} reports: ${path(reported)}${reason}`);
+    if (reported.path === "none") return finding({ isBroken: true });
+    hop = reported.path === "relay" ? onlyMemberNamed(world, first.mesh, reported.relay) : last;
+    if (!hop || ids.includes(hop.node) || ids.length > MAX_HOPS) return finding({});
+    ids.push(hop.node);
   }
-  if (!before.has(to)) return null;
-  const path = [];
-  for (let at = to; at !== null; at = before.get(at)) path.unshift(at);
-  return path;
+  return finding({ isComplete: true }, ...(first === last ? ["A device reaches the mesh only through its peer"] : []));
 }
 
-function neighbours(world, id, to) {
-  const node = world.nodes.get(id);
-  const found = [];
-  for (const [mesh, row] of node.rows) {
-    if (row.role !== "peer") {
-      found.push(...row.via.map((one) => one.node));
-      continue;
-    }
-    for (const other of world.nodes.values()) {
-      const otherRow = other.rows.get(mesh);
-      if (!otherRow || otherRow.state === "pruned" || otherRow.state === "quarantined") continue;
-      const reached = otherRow.role === "peer" || otherRow.via.some((one) => one.node === id);
-      if (reached && (other.id === to || other.rows.size > 1 || otherRow.role === "peer")) found.push(other.id);
-    }
-  }
-  return found.filter((other) => world.nodes.has(other));
+function onlyMemberNamed(world, mesh, name) {
+  const rows = world.members.map((node) => node.rows.get(mesh)).filter((row) => row?.name === name);
+  return rows.length === 1 ? rows[0] : null;
 }

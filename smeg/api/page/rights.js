@@ -3,6 +3,7 @@
 import { cancellations, checkRemovable } from "./access.js";
 import { choice, close, field, meshField, open } from "./dialog.js";
 import { comparable, readable } from "./names.js";
+import { lossesOf } from "./users.js";
 import { h, splitWords } from "./words.js";
 
 const TAG_NOTES = {
@@ -38,6 +39,7 @@ export function rights(client, world, node, changed) {
   ]);
   let shown = []; // the tags that the user has seen: those that another admin gives meanwhile stay
   let filled = "";
+  let warnedOf = ""; // the revocation whose losses the user has seen
   // Typed tags stay when the choice of what to do changes.
   const show = (keepsTyped) => {
     const row = node.rows.get(chosenMesh());
@@ -71,6 +73,12 @@ export function rights(client, world, node, changed) {
     const hasOthers = others.exit || others.prefixes.length || values.role;
     if (!hasOthers && !added.length && !removed.length) throw new Error("You have not changed anything.");
     checkRemovable(node.rows.get(chosenMesh()), removed);
+    const revocation = JSON.stringify([chosenMesh(), others]);
+    if (values.how === "revocations" && revocation !== warnedOf) {
+      const losses = await lossesOf(client, world, world.nodes.get(node.id).rows.get(chosenMesh()), others);
+      warnedOf = revocation;
+      if (losses.length) throw Object.assign(new Error(losses.join(" ")), { hint: "Press Save again to revoke it." });
+    }
     let tags = null;
     if (added.length) ({ tags } = await change("grants", { tags: added }));
     const revoked = removed.length && (await change("revocations", { tags: removed }));

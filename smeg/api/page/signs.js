@@ -17,6 +17,7 @@ export const STATES = {
 
 // In the other states, a phone has the state of its peer.
 const PHONE_STATES = {
+  online: "A device counts as online until about ten minutes after its last handshake.",
   offline: "It is not connected, or its peer is offline.",
   unknown: "Only its peer knows whether it is connected.",
   "never-connected": STATES["never-connected"],

@@ -37,7 +37,9 @@ export function path(row) {
 }
 
 // Whether a member or a device is online, and when it was last seen if this node knows that.
-export function statusWords({ status, last_seen: lastSeen }) {
+export function statusWords({ status, last_seen: lastSeen, isOwn, handshake_age: handshakeAge }) {
+  // WireGuard drops a session after three minutes without a handshake. Only a device's own peer sees that.
+  if (status === "online" && isOwn && handshakeAge > 180) return `online, silent for ${age(handshakeAge)}`;
   if (status !== "offline" || !lastSeen) return status.replace("-", " ");
   const [number, unit] = age(Math.max(1, Date.now() / 1000 - lastSeen)).split(" ");
   return `offline, last seen ${number} ${unit} ago`;

@@ -59,7 +59,7 @@ export const marksOf = (row) =>
     admin: row.admin,
     temporary: row.status !== "expired" && (row.ends || (row.role === "phone" && !neverExpires(row))),
     exit: row.exit,
-    "in use": row.isExitInUse,
+    problems: row.problems?.length,
     sharing: row.shares.length,
     phone: row.role === "phone",
   }).flatMap(([mark, has]) => (has ? [mark] : []));
@@ -70,10 +70,12 @@ export class World {
     this.meshes = [];
     // Members by node id, and phones by key: {id, name, state, marks, rows by mesh id, first: the first of these rows}
     this.nodes = new Map();
+    this.self = undefined; // the node that serves the web UI
     this.members = []; // the nodes without the phones
     this.distantMeshes = []; // meshes that this node is not in: {name, from, bridges: [node id or name]}
     this.events = []; // newest first
     this.traffic = new Map(); // by node id: {at: [], received: [], sent: []}
+    this.answers = null; // what members have answered: see answers.js
     this.fetched = 0; // the time of the last update, in milliseconds since 1970
   }
 
@@ -88,7 +90,6 @@ export class World {
       const devices = statics.map((one) => deviceRow(one, mesh.id, members));
       const out = expired.map((one) => expiredRow(one, mesh.id));
       for (const row of [...members.map((one) => memberRow(one, mesh.id)), ...devices, ...out]) {
-        row.isExitInUse = row.exit && status.exit?.used.includes(row.name);
         const id = row.isOut ? `${mesh.id} ${row.node}` : row.node;
         const node = nodes.get(id) ?? { id, name: row.name, rows: new Map(), marks: new Set() };
         node.rows.set(mesh.id, row);
@@ -104,6 +105,7 @@ export class World {
     }
     this.nodes = nodes;
     this.members = [...nodes.values()].filter((node) => !node.marks.has("phone") && !node.first.isOut);
+    this.self = this.members.find((node) => node.marks.has("self"));
     this.distantMeshes = this.#findDistantMeshes(routes);
     for (const node of nodes.values()) this.#sample(node, now);
   }
@@ -152,13 +154,13 @@ export class World {
     this.events.length = Math.min(this.events.length, MAX_EVENTS);
   }
 
-  get self() {
-    return [...this.nodes.values()].find((node) => node.marks.has("self"));
-  }
-
   // The name of the machine that serves the web UI.
   get ownName() {
     return readable(this.status.name);
+  }
+
+  ownRow(mesh) {
+    return this.self?.rows.get(mesh);
   }
 
   meshesOf(node) {
