@@ -106,6 +106,9 @@ def test_a_record_is_edited_and_a_service_is_replaced_only_after_a_question(page
         return next(each for each in ada.ask("list-names", mesh="home")["names"] if each["name"] == name)
 
     open_tab(page, "DNS")
+    press_in_row(page, "wiki", "Edit…")
+    page.get_by_role("heading", name="Edit the service wiki").wait_for()
+    press(page, "Cancel")
     page.get_by_placeholder("wiki").fill("Wiki")
     page.locator("[name=target]").select_option(label="ada")
     press(page, "Add")
@@ -160,6 +163,14 @@ def test_alerts_are_set_up_changed_and_turned_off(page, home, webhook):
     assert settings() == []
 
 
+def test_a_browser_that_keeps_its_token_like_a_sign_in_is_not_offered_alerts(page, home):
+    page.evaluate("token => localStorage.setItem('smegmesh-token', token)", home[2].token)
+    page.reload()
+    open_tab(page, "Settings")
+    card(page, "Alerts").get_by_text("only a browser with the API token").wait_for()
+    assert card(page, "Alerts").get_by_role("button").count() == 0
+
+
 def test_a_huge_subnet_asks_first_and_permissions_end_in_routes(page, home):
     ada, cy, _ = home
     lan = "192.168.1.0/24"
@@ -187,6 +198,7 @@ def test_a_huge_subnet_asks_first_and_permissions_end_in_routes(page, home):
     cy.does("share", lan)
     card(page, "Subnet routers").get_by_role("columnheader", name="Router").wait_for()
     press_in_row(page, lan, "Revoke…")
+    page.get_by_role("dialog").get_by_text(f"Who uses {lan} is unknown").wait_for()
     press(page, "Revoke")
     wait_for_message(page, f"cy may no longer share {lan}")
     assert prefixes() == []

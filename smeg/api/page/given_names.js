@@ -5,6 +5,7 @@ import { readable } from "./names.js";
 import { button, card, empty, hint, liveList } from "./panel.js";
 import { addForm, editRecord } from "./record_form.js";
 import { removeRecord } from "./records.js";
+import { editServiceButton } from "./services.js";
 import { h } from "./words.js";
 
 const STATES = {
@@ -59,7 +60,7 @@ function typeAndTarget({ target, node, forwarded, servers, site, served_by: prov
 
 function buttons(context, { record, name, target }) {
   const edit = record.served_by.length
-    ? h("a", { href: "#/networks" }, "Edit in Routes")
+    ? editServiceButton(context, record.target)
     : button("Edit…", () => editRecord(context, record));
   // The dot marks a full name: the forwarded domain `lan` is not the label `lan`.
   const key = `${record.name}.`;

@@ -1,6 +1,6 @@
 // Lists the services with failover, and adds, changes and removes them.
 
-import { choice, close, field, form, meshField, open, setOptions } from "./dialog.js";
+import { choice, close, field, form, meshField, open, requestButton, setOptions } from "./dialog.js";
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { button, card, empty, hint, liveList } from "./panel.js";
@@ -83,6 +83,17 @@ function addForm({ client, world, changed }) {
     });
   });
   return { element, refresh };
+}
+
+// The button for a service in the list of DNS records, which knows only its address.
+export function editServiceButton(context, address) {
+  const find = async () => {
+    const { service_addresses: services } = await context.client.get("/shares");
+    const service = services.find((one) => one.address === address && one.mesh === context.mesh.name);
+    if (!service) throw new Error("This service no longer exists.");
+    return service;
+  };
+  return requestButton("Edit…", find, (service) => editService(context, service));
 }
 
 // `service` is a row of `service_addresses`.

@@ -1,11 +1,12 @@
 // The permissions of other members to share subnets, as the tab "Routes" lists and revokes them.
 
 import { cancellations } from "./access.js";
-import { close, open } from "./dialog.js";
+import { close, open, requestButton } from "./dialog.js";
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { showCommand } from "./other_machine.js";
 import { button, hint } from "./panel.js";
+import { lossesOf } from "./users.js";
 import { h } from "./words.js";
 
 const subnetWords = (prefix) => (prefix === "::/0" ? "any subnet" : prefix);
@@ -24,7 +25,7 @@ const isFor = (share, { node, mesh, prefix }) => share.node === node && share.me
 export function stopButton(context, share, permissions) {
   const permission = permissions.find((one) => isFor(share, one));
   if (permission) return revokeButton(context, permission);
-  const explanation = `This stops sharing ${share.network}. You can also revoke a wider permission of this machine in the list.`;
+  const explanation = `This stops sharing ${share.network}. You can also revoke its wider permission in the list.`;
   return button("Stop…", () => showCommand(share.name, ["unshare", share.network], explanation), "danger");
 }
 
@@ -39,12 +40,17 @@ export function furtherPermissions(context, shares, permissions) {
   ];
 }
 
-const revokeButton = (context, permission) => button("Revoke…", () => revoke(context, permission), "danger");
+function revokeButton(context, permission) {
+  const { client, world } = context;
+  const { node, meshId, prefix } = permission;
+  const ask = () => lossesOf(client, world, world.nodes.get(node).rows.get(meshId), { prefixes: [prefix] });
+  return requestButton("Revoke…", ask, (losses) => revoke(context, permission, losses), "danger");
+}
 
-function revoke({ client, changed }, { node, name: label, meshId, prefix }) {
+function revoke({ client, changed }, { node, name: label, meshId, prefix }, losses) {
   const [name, subnet] = [readable(label), subnetWords(prefix)];
   const fields = [
-    h("p", {}, `Members can then no longer reach ${subnet} through ${name}.`),
+    h("p", {}, losses.join(" ") || `${name} is not using this permission now.`),
     hint(`${name} keeps its own settings, so a new permission brings its share back.`),
   ];
   const send = async () => {
