@@ -2,7 +2,10 @@
 
 import { copyText } from "./clipboard.js";
 import { clearErrors, showError } from "./form_errors.js";
-import { byId, commands, h } from "./words.js";
+import { toast } from "./toasts.js";
+import { byId, commands, errorText, h } from "./words.js";
+
+const PATIENCE = 10000; // milliseconds for which a request keeps its dialog open
 
 export const dialogElement = () => byId("dialog");
 
@@ -17,6 +20,7 @@ export function askAtEscape() {
 
 // Some browsers do not know the attribute `closedby`.
 document.addEventListener("keydown", (event) => {
+  if (event.key === "Escape" && dialogElement().matches("[open]:has(.cancel:disabled)")) event.preventDefault();
   if (event.key !== "Escape" || !dialogElement().matches("[open][closedby=none]")) return;
   event.preventDefault();
   const question = dialogElement().querySelector(".error");
@@ -54,40 +58,55 @@ export function form(fields, button, done, { kind = "main", beside = [] } = {}) 
     if (!pressed) return; // Enter in a form without a button that sends it
     const values = Object.fromEntries(new FormData(form));
     if (pressed.name) values[pressed.name] = pressed.value;
-    pressed.disabled = true;
-    clearErrors(form);
-    try {
-      await done(values, form);
-    } catch (error) {
-      showError(form, error);
-    } finally {
-      pressed.disabled = false;
-      // A button that is disabled loses the focus, so a dialog that it has opened cannot give it back either.
-      const refocus = () => isFocusLost() && pressed.focus({ preventScroll: true });
-      if (dialogElement().open && !dialogElement().contains(form))
-        dialogElement().addEventListener("close", refocus, { once: true });
-      else refocus();
-    }
+    await whileSending(pressed, () => done(values, form));
   });
   // The browser itself refuses some values, and then an earlier error would mislead.
   form.addEventListener("invalid", () => clearErrors(form), true);
   return form;
 }
 
+// Runs `send` for a control in a form or a card, and shows its error. Meanwhile the control cannot be used again, and
+// its dialog cannot be cancelled, because that would not stop the request.
+export async function whileSending(control, send) {
+  const container = control.closest("form, .card");
+  const cancel = container.querySelector(".cancel");
+  const label = cancel?.textContent;
+  const setCancel = (disabled, textContent) => cancel && Object.assign(cancel, { disabled, textContent });
+  const timer = setTimeout(() => cancel?.disabled && setCancel(false, "Close"), PATIENCE);
+  setCancel(true, label);
+  control.disabled = true;
+  clearErrors(container);
+  try {
+    await send();
+  } catch (error) {
+    if (container.isConnected && !container.closest("dialog:not([open])")) showError(container, error);
+    else toast(errorText(error));
+  } finally {
+    clearTimeout(timer);
+    setCancel(false, label);
+    control.disabled = false;
+    // A control that is disabled loses the focus, so a dialog that it has opened cannot give it back either.
+    const refocus = () => isFocusLost() && control.focus({ preventScroll: true });
+    if (dialogElement().open && !dialogElement().contains(container))
+      dialogElement().addEventListener("close", refocus, { once: true });
+    else refocus();
+  }
+}
+
+// For a form that can stop or undo what it is sending. Returns a function that says whether the user has cancelled.
+export function allowCancel(form) {
+  form.querySelector(".cancel").disabled = false;
+  return () => !form.isConnected || !dialogElement().open;
+}
+
 // A button in a form or a card that sends its own request. Then it calls `done` with the answer, or shows the error.
 export function requestButton(label, request, done, kind = null) {
-  const onclick = async ({ target }) => {
-    const container = target.closest("form, .card");
-    clearErrors(container);
-    let answer;
-    try {
-      answer = await request();
-    } catch (error) {
-      return showError(container, error);
-    }
-    if (dialogElement().contains(container)) close();
-    done(answer);
-  };
+  const onclick = ({ target }) =>
+    whileSending(target, async () => {
+      const answer = await request();
+      if (dialogElement().contains(target)) close();
+      done(answer);
+    });
   return h("button", { type: "button", class: kind, onclick }, label);
 }
 

@@ -1,7 +1,8 @@
 // Invites machines by a short code or a token, and lists tokens.
 
 import { DAY, accessFields, cautions, expiryWords, now } from "./access.js";
-import { askAtEscape, choice, meshField, field, open, requestButton, secret } from "./dialog.js";
+import { allowCancel, askAtEscape, choice, meshField, field, open, requestButton, secret } from "./dialog.js";
+import { codeStatus, inviteUnlessCancelled } from "./invitation_fate.js";
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { empty } from "./panel.js";
@@ -68,14 +69,17 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
     guest?.progress,
   ];
   const forWhom = person ? ` for ${readable(person.title)}` : "";
-  const send = ({ mesh = first, uses, role, exit, prefixes = "", tags }) => {
+  const send = ({ mesh = first, uses, role, exit, prefixes = "", tags }, form) => {
+    const isCancelled = allowCancel(form);
     const rights = { exit: exit === "on", prefixes: splitWords(prefixes), tags: splitWords(tags) };
     if (role) rights.role = role;
     const create = async (body) => {
       const post = (kind, more) =>
-        client.request("POST", `/meshes/${mesh}/${kind}`, { ...body, ...more }).finally(() => void refresh());
-      if (uses) showToken(await post("invites", { uses: Number(uses), expires: DAY }), access.ownerName());
-      else showCode(await post("codes"));
+        inviteUnlessCancelled(client, mesh, kind, { ...body, ...more }, isCancelled).finally(() => void refresh());
+      const made = await (uses ? post("invites", { uses: Number(uses), expires: DAY }) : post("codes"));
+      if (!made) return;
+      if (uses) showToken(made, access.ownerName());
+      else showCode(client, mesh, made);
     };
     const body = { ...rights, ...access.values() };
     return guest ? guest.submit(body, create) : create(body);
@@ -94,9 +98,10 @@ function showToken({ token, ends, warnings }, owner) {
   askAtEscape();
 }
 
-function showCode({ command, seconds, note, warnings }) {
-  const until = new Date(Date.now() + 1000 * seconds).toLocaleTimeString("en-GB", { timeStyle: "short" });
-  const state = h("p", { class: "waiting", role: "status" }, "Waiting for the machine …");
+function showCode(client, mesh, { id, command, seconds, note, warnings }) {
+  const expiry = Date.now() + 1000 * seconds;
+  const until = new Date(expiry).toLocaleTimeString("en-GB", { timeStyle: "short" });
+  const state = codeStatus(client, mesh, id, expiry);
   secret(
     "Run this on the new machine",
     "Command",
@@ -105,15 +110,6 @@ function showCode({ command, seconds, note, warnings }) {
     [`It works once, until ${until}. Install smegmesh there first.`],
     [state, note ? h("p", { class: "hint" }, commands(note)) : null, ...cautions(warnings)],
   );
-  const joined = ({ detail }) => {
-    if (detail.kind !== "joined" || !state.isConnected) return;
-    state.className = "arrived";
-    state.textContent = `✓ ${detail.name} has joined`;
-  };
-  document.addEventListener("happened", joined);
-  state
-    .closest("dialog")
-    .addEventListener("close", () => document.removeEventListener("happened", joined), { once: true });
 }
 
 // The tokens of a mesh, for the tab "Settings".
@@ -124,7 +120,7 @@ export function tokenList(client, mesh, { tokens, other_tokens: others }, change
     requestButton(
       "Cancel token",
       () => client.request("DELETE", `/meshes/${mesh.id}/tokens/${row.id}`),
-      () => changed("The token was cancelled"),
+      (answer) => changed(answer.changed ? "The token was cancelled" : "The token was no longer valid"),
       "danger",
     );
   return [rows.length ? table(rows, columns, cancel) : empty("No join tokens.")];

@@ -1,7 +1,7 @@
 // Tags, evicts or forgets several machines. Each machine gets its own request, and every failure is reported.
 
 import { cancellations, checkRemovable } from "./access.js";
-import { choice, close, dialogElement, field, open } from "./dialog.js";
+import { allowCancel, choice, close, field, open } from "./dialog.js";
 import { readable } from "./names.js";
 import { hint } from "./panel.js";
 import { byId, collator, commands, count, errorText, h, plural, sleep, splitWords } from "./words.js";
@@ -47,7 +47,7 @@ export function tag(client, lines, finish) {
       if (how === "revocations") checkRemovable(row, splitWords(tags));
       const body = { node: idOf(row), tags: splitWords(tags) };
       const answer = await client.request("POST", `/meshes/${row.mesh}/${how}`, body);
-      return cancellations(answer).map((sentence) => `${sentence}.`);
+      return { ...answer, remarks: cancellations(answer).map((sentence) => `${sentence}.`) };
     }),
   );
 }
@@ -75,7 +75,7 @@ function evict(client, lines, finish) {
       if (warning) throw new Error(`${warning}. To evict it anyway, click its row and press Evict…`);
     }
     const answer = await client.request("POST", `/meshes/${row.mesh}/evictions`, { node: idOf(row), reason });
-    return answer.ended_tokens.map((id) => `The token ${id} was cancelled.`);
+    return { ...answer, remarks: answer.ended_tokens.map((id) => `The token ${id} was cancelled.`) };
   };
   const send = (values, form) => {
     if (values.number.trim() !== number) throw new Error(`The number does not match. Type ${number}.`);
@@ -109,37 +109,40 @@ export function forget(client, lines, finish) {
       forEach(lines, form, "Forgot", finish, async ({ row }) => {
         if (row.role === "phone") throw new Error("A device cannot be forgotten. Remove or evict it");
         if (!row.self && row.status === "online") throw new Error("It is online");
-        await client.request("POST", `/meshes/${row.mesh}/forgotten`, { node: row.node });
+        return client.request("POST", `/meshes/${row.mesh}/forgotten`, { node: row.node });
       }),
     true,
   );
 }
 
-// Calls `act` for one line after the other, until the user closes the form. `act` may return remarks.
+// Calls `act` for one line after the other, until the user closes the form. `act` returns {changed, remarks}.
 async function forEach(lines, form, verb, finish, act) {
   const [done, failures, remarks] = [[], [], new Set()];
   const progress = h("p", { class: "hint" });
   form.append(progress);
-  const isOpen = () => form.isConnected && dialogElement().open;
+  const isCancelled = allowCancel(form);
+  let changes = 0;
   for (const line of lines) {
-    if (!isOpen()) break;
+    if (isCancelled()) break;
     progress.textContent = `${count(done.length + failures.length + 1)} of ${count(lines.length)} …`;
     try {
-      for (const remark of (await act(line)) ?? []) remarks.add(remark);
+      const answer = await act(line);
+      for (const remark of answer.remarks ?? []) remarks.add(remark);
+      if (answer.changed) changes++;
       done.push(line);
     } catch (error) {
       failures.push(h("li", {}, h("b", {}, nameOf(line, lines)), ": ", commands(errorText(error))));
     }
     await sleep(PAUSE);
   }
-  const isComplete = done.length === lines.length;
-  const summary = `${verb} ${isComplete ? subject(lines) : `${count(done.length)} of ${plural(lines.length, "machine")}`}`;
+  const which = changes === lines.length ? subject(lines) : `${count(changes)} of ${plural(lines.length, "machine")}`;
+  const summary = changes || failures.length ? `${verb} ${which}` : "Nothing has changed";
   const report = [
     failures.length ? h("ul", { class: "failures wrong", role: "alert" }, failures) : null,
     [...remarks].map(hint),
   ];
   if (failures.length || remarks.size) open(summary, report, null);
-  else if (isOpen()) close();
+  else if (!isCancelled()) close();
   finish(done, summary);
 }
 
