@@ -48,6 +48,7 @@ def new_code(page: Page) -> str:
 
 
 @pytest.mark.long
+@pytest.mark.filterwarnings("ignore:subprocess .* is still running:ResourceWarning")  # The server of codes.
 def test_the_dialog_of_a_code_follows_only_that_code(browser: Browser, home: Home, tmp_path) -> None:
     ada, _, api = home
     with daemon_factory() as make, opened(browser, api) as page:

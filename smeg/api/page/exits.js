@@ -1,6 +1,7 @@
 // Chooses the exit node of this machine, and adds exit nodes.
 
 import { form, requestButton } from "./dialog.js";
+import { exitOptions, useExit } from "./exit_options.js";
 import { table } from "./lookups.js";
 import { allowAndShowCommand, machineField } from "./other_machine.js";
 import { card, empty, hint, liveList } from "./panel.js";
@@ -47,17 +48,11 @@ function exitList({ client, changed }, present, own, users, ownUsers) {
       () => changed(message),
       kind,
     );
-  const direct = h("input", { type: "checkbox", checked: isSet && present.or_direct });
-  const localNames = h("input", { type: "checkbox", checked: isSet && present.local_names });
+  const options = exitOptions({ client, changed }, present);
   const use = ({ node, name }) =>
     requestButton(
       `Use on ${own}`,
-      async () => {
-        // The request replaces the exceptions, and a command may have changed them since this list was drawn.
-        const { exceptions: kept } = await client.get("/exits");
-        const options = { or_direct: direct.checked, local_names: localNames.checked, exceptions: kept };
-        return client.request("PUT", "/exits/used", { node, ...options });
-      },
+      () => useExit(client, { node, ...options.values() }),
       (result) => changed(outcome(own, name, result)),
     );
   const rows = exits.map((row, at) => ({ ...row, state: stateWord(row.state), IPv4: row.ipv4, users: users[at] }));
@@ -75,15 +70,7 @@ function exitList({ client, changed }, present, own, users, ownUsers) {
       : empty(offers ? `${own} is set up as an exit node. No other member is one.` : "No exit nodes yet."),
     ownUsers.map((words) => h("p", {}, `Users of ${own}: ${words}.`)),
     withheld.length ? [h("p", {}, "Currently not advertised:"), table(withheld, ["name", "mesh", "reason"])] : null,
-    hasOthers && [
-      h(
-        "label",
-        { class: "check" },
-        direct,
-        "Turn the kill switch off: connect directly while no exit node is reachable",
-      ),
-      h("label", { class: "check" }, localNames, "Allow queries to the local network's DNS server"),
-    ],
+    hasOthers && options.fields,
     rows.length && hint(`The choice applies only to ${own}. On another machine, run \`sudo smeg-cli exit use NAME\`.`),
     exceptions.length &&
       hint(`These bypass the exit node until you stop using it: ${exceptions.join(", ")}.`),
