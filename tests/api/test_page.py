@@ -477,7 +477,7 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
     rules = lambda: ada.ask("rules", mesh="paris")["text"]  # noqa: E731
     with opened(browser, api, refused=[409]) as page:
         open_rules(page)
-        page.get_by_text("No rules. All traffic between members is allowed.").wait_for()
+        page.get_by_text("No rules. All traffic between members is allowed").wait_for()
         assert "{from: all}" in rules_text(page).input_value()
         rules_text(page).fill(WRONG_RULES)
         press(page, "Apply")
@@ -530,7 +530,7 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         page.get_by_role("dialog").wait_for()
         assert rules() is not None
         press(page, "Remove all rules")
-        page.get_by_text("No rules. All traffic between members is allowed.").wait_for()
+        page.get_by_text("No rules. All traffic between members is allowed").wait_for()
         assert rules() is None
         assert "from: cy, to: ada" in rules_text(page).input_value(), "they can be applied again"
         assert "# version: 7" in rules_text(page).input_value()
