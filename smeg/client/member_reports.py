@@ -6,7 +6,6 @@ A member can send any string. So each one is only looked up, in this machine's c
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from functools import cached_property
 from typing import TypedDict
 
 from smeg.client.questions import ask_member
@@ -16,7 +15,8 @@ from smeg.commands.member_report import MEMBER_REPORT, Report, ReportedPath
 from smeg.commands.members import MEMBERS, MemberRow, PathKind
 from smeg.commands.questions import Outcome
 from smeg.commands.values import MeshName, NodeName, ProblemRow
-from smeg.errors import LocalError, SmegError
+from smeg.documents.addresses import NODE_ID
+from smeg.errors import LocalError, SmegError, suppress_codes
 from smeg.problems.catalogue import KINDS
 from smeg.util.dns_labels import label_or_text
 
@@ -84,15 +84,15 @@ class MemberReports:
     def __init__(self, ask: Ask, mesh: str) -> None:
         self._ask = ask
         self._mesh = mesh
-
-    @cached_property
-    def _members(self) -> dict[str, MemberRow]:
-        return {row["node"]: row for row in self._ask(MEMBERS({"mesh": self._mesh}))["members"]}
+        self._names: dict[str, str] = {}
+        """By node id."""
 
     def members_with(self, tags: Collection[str]) -> dict[str, MemberRow]:
         """The members that have all of these tags, by id."""
         wanted = set(map(label_or_text, tags))
-        found = {node: row for node, row in self._members.items() if wanted.issubset(row["tags"])}
+        members = self._ask(MEMBERS({"mesh": self._mesh}))["members"]
+        self._names = {row["node"]: row["name"] for row in members}
+        found = {row["node"]: row for row in members if wanted.issubset(row["tags"])}
         if not found:
             raise LocalError("unknown-node", "no member matches", "`smeg-cli members` shows the tags")
         return found
@@ -141,7 +141,16 @@ class MemberReports:
         }
 
     def _name_of(self, node: str) -> str:
-        return self._members[node]["name"] if node in self._members else "(unknown)"
+        if node not in self._names:
+            self._names[node] = self._look_up(node)
+        return self._names[node]
+
+    def _look_up(self, node: str) -> str:
+        """One member's row costs far less than the list of all."""
+        if NODE_ID.match(node):
+            with suppress_codes("unknown-node"):
+                return find_member(self._ask, self._mesh, node)[1]["name"]
+        return "(unknown)"
 
 
 def _addressee(member: MemberRow) -> str:

@@ -22,6 +22,7 @@ MESH_ID = re.compile(r"[a-z2-7]{32}\Z")
 """The form of a mesh id: 160 bits in base32, a DNS label."""
 MAX_COLLISION = 255
 NODE_ID_LENGTH = 52
+NODE_ID = re.compile(rf"[a-z2-7]{{{NODE_ID_LENGTH}}}\Z")
 
 
 def mesh_id(root: bytes) -> str:

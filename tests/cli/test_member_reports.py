@@ -10,6 +10,7 @@ import pytest
 from smeg.cli.monitoring.member_reports import path_of_member, status_of_all, status_of_member
 from smeg.cli.settings import CliSettings
 from smeg.client.member_reports import REASONS
+from smeg.client.member_reports import MemberReports
 from smeg.errors import LocalError, SmegError
 from smeg.paths.choice import Reason
 
@@ -64,6 +65,19 @@ def test_the_table_names_each_problem_and_counts_the_states(capsys):
     assert "pc    not healthy  nas   exit-gone\n" in out
     assert "exit-gone: The kill switch" in out
     assert "1 offline, 1 not healthy" in out
+
+
+def test_one_report_names_its_exit_nodes_without_the_list_of_all_members():
+    gate, stranger = "g" * 52, "s" * 52
+
+    def ask(call, /):
+        assert call.name != "members"
+        if call.name == "show":
+            return {"mesh": {}, "member": {"name": "gate"} if call.arguments["name"] == gate else None}
+        return HEALTHY | {"exits": [gate, stranger, "gate"]}
+
+    report = MemberReports(ask, "home").of({"node": "", "name": "desk", "self": True})
+    assert report["exit"] == {"used": ["(unknown)", "(unknown)", "gate"]}
 
 
 def test_tags_choose_the_members_and_a_tag_that_nobody_has_is_an_error():

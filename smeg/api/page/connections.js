@@ -2,8 +2,8 @@
 // on request.
 
 import { button } from "./panel.js";
-import { ago, connectionsPath, obstacle, silence, since } from "./questions.js";
-import { age, count, h } from "./words.js";
+import { connectionsPath, obstacle, silence, since } from "./questions.js";
+import { age, ago, count, h } from "./words.js";
 
 const MAX_ROWS = 50;
 const RESULTS = {

@@ -7,7 +7,7 @@ import { healthParts } from "./health.js";
 import { readable } from "./names.js";
 import { dot, meaningOf } from "./signs.js";
 import { eventEntries } from "./timeline.js";
-import { age, bytes, commands, dateAndTime, h, neverExpires, path, statusWords } from "./words.js";
+import { ago, bytes, commands, dateAndTime, h, neverExpires, path, statusWords } from "./words.js";
 
 const HISTORY = 12; // the most events of one node that are shown
 
@@ -51,7 +51,7 @@ const hasTunnel = (row) => (row.role === "phone" ? row.isOwn : !row.self && !row
 
 function inMesh(world, node, mesh, row, elapsed) {
   const isPhone = row.role === "phone";
-  const handshake = row.handshake_age === null ? "none yet" : `${age(row.handshake_age + elapsed)} ago`;
+  const handshake = row.handshake_age === null ? "none yet" : ago(row.handshake_age + elapsed);
   // Each field has a name, a text with one value on each line, and whether these can be copied.
   const sections = {
     Addresses: [

@@ -1,7 +1,7 @@
 // What this machine can ask a member, and the words for why there is no answer. `row` is a member's row in one mesh.
 
 import { readable } from "./names.js";
-import { age, statusWords } from "./words.js";
+import { ago, statusWords } from "./words.js";
 
 export const MAX_ASKED_UNBIDDEN = 100; // In a larger mesh, all members are asked only on request.
 
@@ -35,5 +35,4 @@ export function silence(row, { value, error }) {
   return error ? error.message : null;
 }
 
-export const ago = (seconds) => (seconds < 1 ? "just now" : `${age(seconds)} ago`);
 export const since = (at) => ago(Date.now() / 1000 - at);

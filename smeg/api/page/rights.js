@@ -2,9 +2,10 @@
 
 import { cancellations, checkRemovable } from "./access.js";
 import { choice, close, field, meshField, open } from "./dialog.js";
+import { warningInPageWords } from "./error_words.js";
 import { comparable, readable } from "./names.js";
 import { lossesOf } from "./users.js";
-import { h, splitWords } from "./words.js";
+import { errorText, h, splitWords } from "./words.js";
 
 const TAG_NOTES = {
   grants: "All of its tags. Access rules can refer to them.",
@@ -86,7 +87,7 @@ export function rights(client, world, node, changed) {
     if (tags && values.how === "grants") tags = [...new Set([...typed, ...tags].map(lowered))];
     const granted = hasOthers && (await change(values.how, values.role ? { ...others, role: values.role } : others));
     close();
-    const warnings = (granted?.warnings ?? []).map((warning) => `Warning: ${warning.message}`);
+    const warnings = (granted?.warnings ?? []).map((warning) => `Warning: ${errorText(warningInPageWords(warning))}`);
     const outcome = [tags && tagWords(node.name, tags), granted && rightWords(node.name, granted)];
     changed([...outcome.filter(Boolean), ...cancellations(revoked, granted), ...warnings].join(". "));
   });

@@ -24,6 +24,8 @@ export function age(seconds) {
   return `${Math.floor(seconds / length)} ${unit}${rest ? ` ${rest} ${units[at + 1][0]}` : ""}`;
 }
 
+export const ago = (seconds) => (seconds < 1 ? "just now" : `${age(seconds)} ago`);
+
 const PATHS = { tcp: "direct over TCP", none: "no connection" };
 
 // The path to a member, with its round-trip time and packet loss.
