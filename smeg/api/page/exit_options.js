@@ -21,29 +21,35 @@ export async function useExit(client, changes) {
   return client.request("PUT", "/exits/used", { node: chosen || null, or_direct, local_names, exceptions, ...changes });
 }
 
-// `present` is the list of exit nodes. `values()` gives the options for `useExit`.
-export function exitOptions({ client, changed }, present) {
-  const isSet = Boolean(present.uses || present.paused_until);
-  const checkBox = (name) => {
-    const box = h("input", { type: "checkbox", checked: isSet && present[name] });
-    const apply = async () => {
-      let isSaved = false;
-      await whileSending(box, async () => {
-        const answer = await useExit(client, { [name]: box.checked });
-        isSaved = true;
-        changed([OPTIONS[name].outcome(answer[name]), answer.problem?.message].filter(Boolean).join(", but "));
-      });
-      if (!isSaved) box.checked = !box.checked;
-    };
-    if (present.uses) box.addEventListener("change", apply);
-    return box;
+// `show` takes the list of exit nodes. `values()` gives the options for `useExit`.
+export function exitOptions({ client, changed }) {
+  const boxes = Object.keys(OPTIONS).map((name) => h("input", { type: "checkbox", name }));
+  const note = hint("These options apply when you choose an exit node above.");
+  let isInUse = false;
+  const apply = async ({ target: box }) => {
+    if (!isInUse) return;
+    let isSaved = false;
+    await whileSending(box, async () => {
+      const answer = await useExit(client, { [box.name]: box.checked });
+      isSaved = true;
+      changed([OPTIONS[box.name].outcome(answer[box.name]), answer.problem?.message].filter(Boolean).join(", but "));
+    });
+    if (!isSaved) box.checked = !box.checked;
   };
-  const boxes = Object.keys(OPTIONS).map((name) => [name, checkBox(name)]);
+  for (const box of boxes) box.addEventListener("change", apply);
+  const show = (present) => {
+    // A tick that waits for the choice of an exit node stays, and so does one that is being sent.
+    const isSet = Boolean(present.uses || present.paused_until);
+    for (const box of boxes) {
+      const saved = isSet && present[box.name];
+      const hasChanged = saved !== box.defaultChecked;
+      if ((present.uses || hasChanged) && !box.disabled) box.checked = box.defaultChecked = saved;
+    }
+    isInUse = note.hidden = present.uses;
+  };
   return {
-    fields: [
-      ...boxes.map(([name, box]) => h("label", { class: "check" }, box, OPTIONS[name].label)),
-      present.uses ? null : hint("These options apply when you choose an exit node above."),
-    ],
-    values: () => Object.fromEntries(boxes.map(([name, box]) => [name, box.checked])),
+    fields: [...boxes.map((box) => h("label", { class: "check" }, box, OPTIONS[box.name].label)), note],
+    show,
+    values: () => Object.fromEntries(boxes.map((box) => [box.name, box.checked])),
   };
 }

@@ -12,7 +12,8 @@ const ABOUT =
   "An exit node routes a machine's internet traffic. While it is unreachable, a kill switch blocks that traffic.";
 
 export function exitCards(context) {
-  const list = liveList((data) => exitList(context, ...data));
+  const options = exitOptions(context);
+  const list = liveList((data) => exitList(context, options, ...data));
   const offer = offerForm(context);
   return {
     parts: [card("Exit nodes", hint(ABOUT), list.element), card("Add an exit node", offer.element)],
@@ -22,6 +23,7 @@ export function exitCards(context) {
       const users = present.exits.map((exit) => usersOf(context.world, exit));
       const ownExits = [...(context.world.self?.rows.values() ?? [])].filter((row) => row.exit);
       const ownUsers = ownExits.map((row) => exitUsersInWords(context.world, row));
+      options.show(present);
       list.show([present, context.world.ownName, users, ownUsers]);
     },
   };
@@ -38,7 +40,7 @@ function outcome(own, name, { problem, notes }) {
   return [`The internet traffic of ${own} goes through ${name}`, ...notes.map((note) => note.message)].join(", but ");
 }
 
-function exitList({ client, changed }, present, own, users, ownUsers) {
+function exitList({ client, changed }, options, present, own, users, ownUsers) {
   const { uses, offers, paused_until: pausedUntil, exits, withheld, exceptions } = present;
   const isSet = Boolean(uses || pausedUntil);
   const stop = (label, path, message, kind) =>
@@ -48,7 +50,6 @@ function exitList({ client, changed }, present, own, users, ownUsers) {
       () => changed(message),
       kind,
     );
-  const options = exitOptions({ client, changed }, present);
   const use = ({ node, name }) =>
     requestButton(
       `Use on ${own}`,
