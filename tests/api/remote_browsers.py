@@ -22,7 +22,8 @@ def request(host, url, token="", method="GET", body=None, options=(), seconds=GE
 
 
 class Home:
-    def __init__(self, world):
+    def __init__(self, world, api=("smeg-api",)):
+        self._api_command = api
         self.server = Node(fresh(world, "server"), world.wireguard())
         self.phone = Phone(world)
         self.server.start()
@@ -32,7 +33,7 @@ class Home:
         self.api_token = self.server.host.run(["cat", "/var/lib/smegmesh/api.token"]).stdout.strip()
 
     def start_api(self):
-        self.api = self.server.host.start(["smeg-api", "--timeout", f"{GENEROUS:g}"])
+        self.api = self.server.host.start([*self._api_command, "--timeout", f"{GENEROUS:g}"])
         wait_for("smeg-api answers", lambda: request(self.server.host, "http://localhost:51880/")[0] == 200, 30)
 
     @property
