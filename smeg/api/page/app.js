@@ -1,5 +1,5 @@
-// The web UI. `begin` checks the token. Then `refresh` fetches the meshes into a World (world.js), every few seconds and
-// after each event, and `show` passes it to its parts:
+// The web UI. `begin` checks the token. Then connection.js keeps a World (world.js) up to date, and `show` passes it to
+// its parts:
 //
 //   tabs.js                the tabs and their addresses; panel.js says how a tab with lists and forms is made
 //   table.js, columns.js   the tab "Machines"; selection.js acts on several machines
@@ -17,7 +17,8 @@ import { Answers } from "./answers.js";
 import { PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
 import { showAttention } from "./attention.js";
 import { clickEnded } from "./clicks.js";
-import { ApiError, Client, NO_CONNECTION, SIGNED_OUT, signIn, storeToken } from "./client.js";
+import { Client, NO_CONNECTION, SIGNED_OUT, signIn, signOut, storeToken } from "./client.js";
+import { Connection, showNotConnected } from "./connection.js";
 import { showDetail } from "./detail.js";
 import { addDevice } from "./devices.js";
 import * as dialogs from "./dialogs.js";
@@ -31,23 +32,18 @@ import { showSelection } from "./selection.js";
 import { NARROW, Table } from "./table.js";
 import { currentTab, goTo, markTab, TAB_SHORTCUTS } from "./tabs.js";
 import { toast } from "./toasts.js";
-import { byId, commands, errorText, h, sleep } from "./words.js";
+import { byId, commands, errorText, h } from "./words.js";
 import { World } from "./world.js";
 
-const REFRESH_INTERVAL = 5000; // milliseconds between two refreshes
-const RECONNECT_DELAY = 2000; // milliseconds until the event stream is opened again
-const EVENT_DELAY = 400; // milliseconds from an event to the refresh, because several events often come together
-const ANSWER_DELAY = 250; // the same from a member's answer to its display
+const ANSWER_DELAY = 250; // milliseconds from a member's answer to its display
 
 const world = new World();
-const keptPanels = new WeakMap(); // for each client, its panels by their keys
+const keptPanels = new Map(); // by their keys
 const view = { mesh: null, chosen: null, path: [] }; // `path` has the ids of its two ends
 let client = null;
 let panel = null; // the content of the current tab, if that is neither the table nor the map
-let timer = 0;
+let connection = null;
 let answerTimer = 0;
-let stream = null; // the AbortController of the event stream
-let lastRefresh = 0; // the number of the last refresh; answers to earlier ones are dropped
 
 const graph = new Graph(byId("graph"), {
   onchoose: choose,
@@ -61,58 +57,7 @@ const table = new Table(byId("table"), {
 const path = pathPanel(world, clearPath);
 byId("path").append(...path.parts);
 
-// Getting data.
-
-async function refresh() {
-  clearTimeout(timer);
-  const current = ++lastRefresh;
-  try {
-    const [status, routes] = await Promise.all([client.get("/status"), client.get("/routes")]);
-    const { meshes } = status;
-    const members = await Promise.all(
-      meshes.map((mesh) => client.get(`/meshes/${mesh.id}/members`).catch(() => ({ members: [] }))),
-    );
-    await clickEnded();
-    if (current !== lastRefresh) return;
-    world.update(status, meshes, members, routes.routes, Date.now());
-    if (view.mesh && !meshes.some((mesh) => mesh.id === view.mesh)) view.mesh = null;
-    show();
-  } catch (error) {
-    if (error.status === 401) return signOut(SIGNED_OUT);
-    frame.showLive(false, errorText(error));
-    // If packets are dropped, the stream does not notice that it has ended.
-    stream?.abort();
-  }
-  timer = setTimeout(refresh, refreshInterval());
-}
-
-function refreshInterval() {
-  if (document.hidden) return 6 * REFRESH_INTERVAL;
-  return world.nodes.size > 1000 ? 2 * REFRESH_INTERVAL : REFRESH_INTERVAL;
-}
-
-async function followEvents() {
-  let lastEventId = "";
-  const current = client;
-  while (client === current) {
-    stream = new AbortController();
-    try {
-      for await (const { kind, id, data } of current.events(lastEventId, stream.signal)) {
-        lastEventId = id ?? lastEventId;
-        frame.showLive(kind !== "away", kind === "away" ? data.message : "");
-        if (kind === "there" || kind === "away") continue;
-        world.addEvent(data);
-        document.dispatchEvent(new CustomEvent("happened", { detail: data }));
-        graph.pulse(data.node);
-        clearTimeout(timer);
-        timer = setTimeout(refresh, EVENT_DELAY);
-      }
-    } catch (error) {
-      if (!stream.signal.aborted) frame.showLive(false, errorText(error instanceof ApiError ? error : NO_CONNECTION));
-    }
-    await sleep(RECONNECT_DELAY);
-  }
-}
+const refresh = () => connection.refresh();
 
 // Showing data.
 
@@ -128,6 +73,7 @@ function show() {
   const tab = currentTab();
   markTab(tab);
   if (!client || !world.status) return;
+  if (!world.meshes.some((mesh) => mesh.id === view.mesh)) view.mesh = null;
   frame.showMeshes(world, tab.meshes, tab.meshes === "one" ? currentMesh()?.id : view.mesh, selectMesh);
   showAttention(world.status, { showStates, showRules });
   byId("invite").disabled = byId("add-phone").disabled = !world.meshes.length;
@@ -157,21 +103,19 @@ function showMap() {
 
 // A panel is made once for a tab and a mesh, so that its forms keep what the user has typed.
 function panelOf(tab, mesh, key) {
-  const kept = keptPanels.get(client) ?? new Map();
-  keptPanels.set(client, kept);
-  if (!kept.has(key) || tab.storesDraft) {
+  if (!keptPanels.has(key) || tab.storesDraft) {
     const context = { client, world, mesh, changed, refresh, choose: showMachine, signOut };
     const failure = h("p", { class: "wrong", role: "alert", hidden: true });
-    kept.set(key, { key, client, failure, ...tab.panel(context) });
+    keptPanels.set(key, { key, failure, ...tab.panel(context) });
   }
-  return kept.get(key);
+  return keptPanels.get(key);
 }
 
 async function showPanel(tab) {
   const mesh = currentMesh();
   const scope = tab.meshes === "all" ? "all" : mesh?.id;
   const key = tab.panel && (mesh || tab.worksWithoutMesh) ? `${tab.name} ${scope}` : null;
-  if (key !== panel?.key || client !== panel?.client) {
+  if (key !== panel?.key) {
     panel = key && panelOf(tab, mesh, key);
     byId("panel").replaceChildren(...(panel ? [panel.failure, ...panel.parts] : []));
     byId("panel").hidden = !panel;
@@ -357,12 +301,9 @@ PREFERS_DARK.addEventListener("change", recolour);
 NARROW.addEventListener("change", show);
 addEventListener("hashchange", show);
 
-function signOut(message) {
-  storeToken("");
-  client = null;
-  world.answers?.stop();
-  clearTimeout(timer);
-  dialogs.askToken(begin, message);
+function showEvent(event) {
+  document.dispatchEvent(new CustomEvent("happened", { detail: event }));
+  graph.pulse(event.node);
 }
 
 async function begin(token) {
@@ -373,13 +314,16 @@ async function begin(token) {
   world.answers = new Answers(client, showAnswersSoon);
   dialogs.close();
   world.events = events.reverse();
-  await refresh();
-  followEvents();
+  connection = new Connection(client, world, {
+    onupdate: show,
+    onevent: showEvent,
+    onrefused: () => signOut(SIGNED_OUT),
+  });
+  await connection.start();
 }
 
-byId("dialog").addEventListener("cancel", (event) => {
-  if (!client) event.preventDefault();
-});
+// A page cannot prevent a second Escape from closing the sign-in form.
+byId("dialog").addEventListener("close", () => client || byId("dialog").showModal());
 restoreTheme();
 show();
-signIn(begin, (message) => dialogs.askToken(begin, message));
+signIn(begin, (message) => dialogs.askToken(begin, message), showNotConnected);

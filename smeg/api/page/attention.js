@@ -1,4 +1,5 @@
-// The problems and notes of the daemon, with their hints, as banners. The notes are folded into one line.
+// The problems and notes of the daemon, with their hints, as banners. Notes that are no outage are folded into
+// one line.
 
 import { button } from "./panel.js";
 import { byId, clock, commands, h, plural } from "./words.js";
@@ -9,6 +10,21 @@ const ABOUT_MEMBERS = {
   "not-reached": ["unreachable"],
   unreachable: ["unreachable"],
 };
+// These leave the serving machine healthy, so they are notes. But something in the mesh has failed.
+export const OUTAGES = [
+  "alone",
+  "exit-avoided",
+  "member-without-tunnels",
+  "no-provider",
+  "not-alive",
+  "not-reached",
+  "offer-withheld",
+  "office-dns-silent",
+  "provider-unavailable",
+  "public-dns-unusable",
+  "subnet-hosts-silent",
+  "subnet-router-impaired",
+];
 // This note has its time in UTC, and a command as its hint. The banner has the local time and a button instead.
 const TRIAL = "rules-on-trial";
 
@@ -21,6 +37,7 @@ export function showAttention({ problems, notes, meshes }, { showStates, showRul
   if (content === shown) return;
   shown = content;
   const showThem = ({ code }) => ABOUT_MEMBERS[code] && button("Show them", () => showStates(ABOUT_MEMBERS[code]));
+  const outages = notes.filter(({ code }) => OUTAGES.includes(code));
   byId("attention").replaceChildren(
     ...trials.map((mesh) =>
       row(
@@ -30,14 +47,15 @@ export function showAttention({ problems, notes, meshes }, { showStates, showRul
       ),
     ),
     ...problems.map((problem) => row("problem", problem, showThem(problem))),
+    ...outages.map((outage) => row("outage", outage, showThem(outage))),
   );
-  const others = notes.filter(({ code }) => code !== TRIAL);
+  const others = notes.filter(({ code }) => code !== TRIAL && !OUTAGES.includes(code));
   const gist = h("span", {}, commands(others.map((note) => note.message).join(" · ")));
   byId("notes").hidden = !others.length;
   byId("notes")
     .querySelector("summary")
     .replaceChildren(h("b", {}, plural(others.length, "note")), " ", gist);
-  byId("notes").lastElementChild.replaceChildren(...others.map((note) => row("note", note, showThem(note))));
+  byId("notes").lastElementChild.replaceChildren(...others.map((note) => row("note", note)));
 }
 
 const trial = ({ name, rules_trial_until: until }) => ({

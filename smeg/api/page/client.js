@@ -5,6 +5,7 @@
 // because it works only from this machine's address in the mesh.
 
 import { inPageWords } from "./error_words.js";
+import { errorText, sleep } from "./words.js";
 import { idempotencyKey, markAnswered } from "./repeats.js";
 
 export class ApiError extends Error {
@@ -15,40 +16,74 @@ export class ApiError extends Error {
 }
 
 const KEY = "smegmesh-token";
+const REASON_KEY = "smegmesh-signed-out";
+
+export const RETRY_DELAY = 2000; // milliseconds
+
+let isSignedOut = false;
 
 // A browser does not say why a request has failed.
 export const NO_CONNECTION = inPageWords({ code: "no-connection", message: "this browser cannot reach the web UI" });
 
 export const SIGNED_OUT = "The token is invalid, or this browser's sign-in has ended.";
 
-// Calls `begin` with the token that the address or the browser has. Otherwise, or if that fails, calls `ask` with the
-// reason.
-export async function signIn(begin, ask) {
+// Calls `begin` with the token that the address or the browser has. If there is none, or it is refused, calls `ask` with
+// the reason. Any other failure says nothing about the token: `onfailure` gets it, and the request is repeated.
+export async function signIn(begin, ask, onfailure) {
   // A browser does not load the page again if only the part after # changes.
   addEventListener("hashchange", () => hasSecret() && location.reload());
-  const linkProblem = await takeSecret().catch((error) => error);
-  const token = sessionStorage.getItem(KEY) ?? localStorage.getItem(KEY);
-  if (!token) return ask(linkProblem && sentence(linkProblem));
-  try {
-    await begin(token);
-  } catch (error) {
-    // After any other error the token may still be valid.
-    if (error.status === 401) storeToken("");
-    ask(error.status === 401 && !linkProblem ? SIGNED_OUT : sentence(linkProblem ?? error));
+  const persist = async (request, isFinal) => {
+    for (;;) {
+      try {
+        return await request();
+      } catch (error) {
+        if (isFinal(error)) throw error;
+        onfailure(error);
+      }
+      await sleep(RETRY_DELAY);
+    }
+  };
+  let reason = sessionStorage.getItem(REASON_KEY);
+  sessionStorage.removeItem(REASON_KEY);
+
+  const secrets = takeSecrets();
+  if (secrets.get("token")) sessionStorage.setItem(KEY, secrets.get("token"));
+  if (secrets.has("link")) {
+    const isRefusal = ({ status }) => status >= 400 && status < 500;
+    await persist(() => redeem(secrets.get("link")), isRefusal).catch((error) => (reason = errorText(error)));
   }
+
+  const token = sessionStorage.getItem(KEY) ?? localStorage.getItem(KEY);
+  if (!token) return ask(reason);
+  const isInvalid = ({ status }) => status === 401;
+  await persist(() => begin(token), isInvalid).catch(() => {
+    storeToken("");
+    ask(reason || SIGNED_OUT);
+  });
+}
+
+// Forgets the token. Only loading the page again removes all that it has shown and kept. Then `signIn` gives the reason.
+export function signOut(reason = "") {
+  if (isSignedOut) return; // Requests that are under way fail, too.
+  isSignedOut = true;
+  storeToken("");
+  sessionStorage.setItem(REASON_KEY, reason);
+  document.body.style.display = "none";
+  location.reload();
 }
 
 const hasSecret = () => /^#(.*&)?(link|token)=/.test(location.hash);
-const sentence = (error) => (error.hint ? `${error.message}; ${error.hint}` : error.message);
 
 // A link has its secret or the API token after the #, which browsers never send. It is removed from the address bar.
-async function takeSecret() {
-  if (!hasSecret()) return;
+function takeSecrets() {
+  if (!hasSecret()) return new URLSearchParams();
   const fields = new URLSearchParams(location.hash.slice(1));
   history.replaceState(null, "", location.pathname);
-  if (fields.get("token")) sessionStorage.setItem(KEY, fields.get("token"));
-  if (!fields.has("link")) return;
-  const { token } = await new Client("").request("POST", "/sign-in", { secret: fields.get("link") });
+  return fields;
+}
+
+async function redeem(secret) {
+  const { token } = await new Client("").request("POST", "/sign-in", { secret });
   sessionStorage.removeItem(KEY);
   localStorage.setItem(KEY, token);
 }

@@ -2,7 +2,7 @@
 // steps for a node without a mesh or without other members.
 
 import { KINDS, STATES, dot, glyph, kindOf } from "./signs.js";
-import { byId, count, h, statusWords } from "./words.js";
+import { byId, commands, count, h, moment, statusWords } from "./words.js";
 
 // `kind` is the field `meshes` of the tab. With a single mesh there is nothing to choose.
 export function showMeshes(world, kind, chosen, choose) {
@@ -22,10 +22,20 @@ function replaceButtons(container, buttons) {
   buttons[focused]?.focus();
 }
 
-export function showLive(connected, why = "") {
+export const showLive = () => showPill("good", "live");
+
+// `since` is the time of what the page still shows, in seconds since 1970.
+export function showNotLive(why, since = null) {
+  showPill("bad", since ? `${why.replace(/\.$/, "")}. This is the state of ${moment(since)}.` : why);
+}
+
+function showPill(kind, text) {
   const pill = byId("live");
-  pill.className = `pill ${connected ? "good" : "bad"}`;
-  pill.textContent = connected ? "live" : `Not connected: ${why}`;
+  // Screen readers would repeat equal text.
+  if (pill.dataset.text === text) return;
+  pill.dataset.text = text;
+  pill.className = `pill ${kind}`;
+  pill.replaceChildren(...commands(text));
 }
 
 export function showChips(world, mesh, pressed, toggle) {
@@ -53,7 +63,8 @@ export function showChips(world, mesh, pressed, toggle) {
 export function showEmpty(world, tab, { invite, mayAddMeshes, make, join }) {
   const container = byId("empty");
   const alone = world.meshes.length > 0 && world.nodes.size === 1 && !tab.panel;
-  document.body.classList.toggle("meshless", !world.meshes.length);
+  // A mesh has at least this machine, so an empty list is one that could not be loaded.
+  document.body.classList.toggle("meshless", !world.nodes.size);
   container.hidden = world.meshes.length ? !alone : Boolean(tab.worksWithoutMesh);
   container.className = alone ? "alone" : "";
   const main = (text, act) => h("button", { class: "main", type: "button", onclick: act }, text);
