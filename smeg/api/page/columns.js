@@ -13,7 +13,7 @@ const any = (has) => (lines) => lines.some((line) => has(line.row));
 
 // The badges beside a name, by the marks of world.js. The details show the other marks.
 const BADGES = {
-  problems: "problems",
+  unhealthy: "has problems",
   self: "this machine",
   admin: "admin",
   temporary: "temporary",

@@ -31,8 +31,10 @@ export function showDetail(container, world, id, { actions }) {
     h("p", { class: "buttons" }, actions(node)),
     h("p", { class: "hint with-mouse" }, "Shift-click another machine to see the path between the two."),
   ];
-  for (const [mesh, row] of node.rows) parts.push(inMesh(world, node, mesh, row, elapsed));
-  parts.push(traffic(world, node), history(world, node));
+  for (const row of node.rows.values()) parts.push(inMesh(world, row, elapsed));
+  parts.push(traffic(world, node));
+  for (const row of node.rows.values()) parts.push(...answered("Incoming connections", connectionParts, world, row));
+  parts.push(history(world, node));
   container.replaceChildren(...parts.filter(Boolean));
   // The details are replaced every few seconds. The focused button must stay focused.
   if (focused >= 0) container.querySelectorAll("button")[focused]?.focus();
@@ -49,7 +51,7 @@ function unreachedReason(node) {
 // Only the peer of a phone sees its handshakes and its traffic.
 const hasTunnel = (row) => (row.role === "phone" ? row.isOwn : !row.self && !row.isOut);
 
-function inMesh(world, node, mesh, row, elapsed) {
+function inMesh(world, row, elapsed) {
   const isPhone = row.role === "phone";
   const handshake = row.handshake_age === null ? "none yet" : ago(row.handshake_age + elapsed);
   // Each field has a name, a text with one value on each line, and whether these can be copied.
@@ -83,17 +85,20 @@ function inMesh(world, node, mesh, row, elapsed) {
       ["WireGuard key", row.wireguard, true],
     ],
   };
-  const where = world.meshes.length > 1 ? ` in ${world.meshName(mesh)}` : "";
   const parts = Object.entries(sections).flatMap(([title, fields]) => {
     const lines = fields.filter(([, value]) => value).flatMap(fieldLines);
-    return lines.length ? [h("h3", {}, title + where), h("dl", { class: title.toLowerCase() }, lines)] : [];
+    return lines.length ? [h("h3", {}, title + where(world, row)), h("dl", { class: title.toLowerCase() }, lines)] : [];
   });
-  if (isPhone || row.isOut) return h("div", {}, parts);
-  const asked = (title, content) =>
-    content.length ? [h("h3", {}, title + where), h("div", { class: "asked" }, content)] : [];
-  const problems = asked("Problems", healthParts(world, row));
-  return h("div", {}, problems, parts, asked("Incoming connections", connectionParts(world, row)));
+  return h("div", {}, answered("Problems", healthParts, world, row), parts);
 }
+
+// A section with the member's own answers. A device has no daemon that could answer.
+function answered(title, partsOf, world, row) {
+  const parts = row.role === "phone" || row.isOut ? [] : partsOf(world, row);
+  return parts.length ? [h("h3", {}, title + where(world, row)), h("div", { class: "asked" }, parts)] : [];
+}
+
+const where = (world, row) => (world.meshes.length > 1 ? ` in ${world.meshName(row.mesh)}` : "");
 
 const fieldLines = ([name, value, isCopyable]) => [
   h("dt", {}, name),

@@ -21,6 +21,9 @@ const STATES = {
   endpoint: "in use as an endpoint",
 };
 
+// A provider whose daemon is down may still serve.
+const isDown = ({ providers }) => !providers.some(({ state }) => state === "healthy" || state === "daemon-down");
+
 export function showNames(context) {
   const { client, mesh } = context;
   const list = liveList((answer) => nameList(context, answer));
@@ -30,18 +33,20 @@ export function showNames(context) {
     parts: [card("DNS records", about, list.element), card("Add a record", adding.element)],
     async refresh() {
       adding.refresh();
-      list.show(await client.get(`/meshes/${mesh.id}/names`));
+      const [answer, shares] = await Promise.all([client.get(`/meshes/${mesh.id}/names`), client.get("/shares")]);
+      const services = shares.service_addresses.filter((service) => service.mesh === mesh.name);
+      list.show({ ...answer, outages: services.filter(isDown).map((service) => service.address) });
     },
   };
 }
 
-function nameList(context, { names, accepted, notes }) {
+function nameList(context, { names, accepted, notes, outages }) {
   const own = context.world.ownName;
   const rows = names.map((record) => ({
     record,
     name: readable(record.name),
     ...typeAndTarget(record),
-    state: STATES[record.state] ?? record.state,
+    state: outages.includes(record.target) ? "no healthy provider" : (STATES[record.state] ?? record.state),
   }));
   const columns = ["name", "type", "target", ["state", `On ${own}`]];
   return [

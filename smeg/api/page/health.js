@@ -35,7 +35,7 @@ export function showHealth(world, mesh) {
   const [summary, ask] = byId("health").children;
   const isAsking = paths.some((path) => world.answers.isPending(path));
   byId("health").hidden = !paths.length;
-  summary.textContent = `Other members: ${words.join(", ")}${when}`;
+  summary.textContent = `Other members: ${words.join(", ")}${when}.`;
   ask.textContent = isAsking ? "Asking…" : "Ask all";
   ask.onclick = () => {
     for (const path of paths) world.answers.ask(path, { inBackground: true });

@@ -59,7 +59,7 @@ export const marksOf = (row) =>
     admin: row.admin,
     temporary: row.status !== "expired" && (row.ends || (row.role === "phone" && !neverExpires(row))),
     exit: row.exit,
-    problems: row.problems?.length,
+    unhealthy: row.problems?.length,
     sharing: row.shares.length,
     phone: row.role === "phone",
   }).flatMap(([mark, has]) => (has ? [mark] : []));
