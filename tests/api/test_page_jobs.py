@@ -119,7 +119,7 @@ def test_a_record_is_edited_and_a_service_is_replaced_only_after_a_question(page
     press(page, "Replace")
     wait_for_words(page, "wiki.home.smeg was changed. Before, it was a service on cy")
 
-    press_in_row(page, "wiki", "Edit…")
+    press_in_row(page, "Machine", "Edit…")  # The row is that of the service until the next refresh.
     page.get_by_role("dialog").locator("[name=target]").select_option(label="cy")
     press(page, "Save")
     wait_for_words(page, "Before, it was a name for ada")
