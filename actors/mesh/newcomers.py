@@ -69,7 +69,8 @@ def plan_member(context: MeshContext, request: AdmissionArguments) -> Newcomer:
     """Raises `LocalError`."""
     if "reach" in request and (request.get("role") == "peer" or request.get("exit") or request.get("prefixes")):
         message = "a guest with --reach is only a client, so it excludes --role peer, --exit and --prefix"
-        raise LocalError("bad-argument", message, "leave these out")
+        reason = "a guest cannot be a peer, an exit node or a subnet router"
+        raise LocalError("bad-argument", message, "leave these out").about("reach", reason)
     return plan_newcomer(context, request, request.get("role"))
 
 
@@ -149,7 +150,8 @@ def _asks_for_guest(context: MeshContext, request: NewcomerOptions) -> bool:
 def _tags(context: MeshContext, request: NewcomerOptions, inherits: bool) -> frozenset[str]:
     # An empty `reach` must not mean that nothing is limited.
     if "reach" in request and not (request["reach"] and request.get("owner")):
-        raise LocalError("bad-argument", "a guest's reach needs --owner and --reach", "add both, as in --owner priya")
+        error = LocalError("bad-argument", "a guest's reach needs --owner and --reach", "add both, as in --owner priya")
+        raise error.about("owner", "a guest needs a name and a destination")
     tags = resolved_tags(context, request)
     if not inherits and not _asks_for_guest(context, request):
         return tags

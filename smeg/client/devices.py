@@ -231,7 +231,8 @@ def _check_may_limit(ask: Ask, options: DeviceOptions, renew: bool) -> None:
         message = "--lasts is only for a new device without --expires"
         raise LocalError("bad-argument", message, "leave one out; `smeg-cli grant --lasts` changes an existing device")
     if not may_be_admin(ask, options["mesh"]):
-        raise LocalError("not-an-admin", "only an admin can use --lasts", "run this on an admin, or use --expires")
+        error = LocalError("not-an-admin", "only an admin can use --lasts", "run this on an admin, or use --expires")
+        raise error.about("lasts", "only an admin can choose this")
 
 
 def _plan(peer: DevicePeer, options: DeviceOptions, renew: bool) -> FilePlan:

@@ -28,7 +28,7 @@ from smeg.documents.certificates import MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import MAX_VALUE_BYTES
 from smeg.documents.version_vectors import ChangeId
-from smeg.errors import LocalError
+from smeg.errors import LocalError, about_field
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.settings import dns_records, service_addresses, split_dns_options
 from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, DnsRecord, DnsRecords, SplitDnsOptions, SubnetHost
@@ -146,6 +146,7 @@ class DnsRecordCommands:
         zones = [f"{label}.{apex}" for label in labels for apex in apexes]
         return TargetFinder(self._context, zones, arguments.get("site"))
 
+    @about_field("name")
     def _parse_key(self, text: str) -> str:
         try:
             return dns_records.key_of(text, (self._directory.mesh_name, self._context.mesh), self._zone)
@@ -193,6 +194,7 @@ class DnsRecordCommands:
             message = f"{self._full_name(record.key)} already has another target: it is {self._describe(record.key)}"
             raise LocalError("name-taken", message, "to change its target, add --replace").about("replace")
 
+    @about_field("name")
     def _check_is_unused(self, record: DnsRecord) -> None:
         """A name in use may only be pinned to a member that has it."""
         key = record.key

@@ -83,9 +83,9 @@ def with_device(devices: tuple[Device, ...], name: str, wireguard: str, wall: in
 
     if any(each.name == name for each in devices):
         hint = f"choose another name, or run `smeg-cli device renew {name}` or `smeg-cli device remove {name}`"
-        raise LocalError("name-taken", f"this node already has a device called {name}", hint)
+        raise LocalError("name-taken", f"this node already has a device called {name}", hint).about("name")
     if other := next((each for each in devices if each.wireguard == device.wireguard), None):
-        raise LocalError("key-taken", f"the device {other.name} has this key", "make another key")
+        raise LocalError("key-taken", f"the device {other.name} has this key", "make another key").about("public_key")
     if len(devices) >= MAX_DEVICES_PER_PEER:
         hint = "remove one with `smeg-cli device remove`, or use another peer"
         raise LocalError("too-many-static", f"a peer can have at most {MAX_DEVICES_PER_PEER} devices", hint)

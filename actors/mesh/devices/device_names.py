@@ -9,10 +9,11 @@ from actors.mesh.context import MeshContext
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.crdt.inventory import State
 from smeg.documents.keys import NodeKey
-from smeg.errors import LocalError
+from smeg.errors import LocalError, about_field
 from smeg.model.membership.name_resolution import names_of
 
 
+@about_field("name")
 def check_name_is_free(context: MeshContext, name: str, peer: NodeKey) -> None:
     """Raises `LocalError`. `peer` adds the device, and checks its own devices in its saved list, which may be newer."""
     inventory = context.inventory

@@ -12,6 +12,8 @@ const WORDS = {
   down: NOT_RUNNING,
   "no-permission": ["smeg-api has no permission to use smeg-node", "it has to be installed again on that machine"],
   timeout: ["smeg-node did not answer in time", "a change may still take effect, so look before you repeat it"],
+  "alias-taken": [null, "choose another alias"],
+  "device-expired": [null, "extend its access first"],
   "no-token": ["the token is not valid", "check that it was copied whole, and that no character has changed"],
   "too-many-requests": [null, "wait a second"],
   "not-ready": [null, "try again in a moment"],
@@ -40,6 +42,12 @@ export function inPageWords({ code, message, fields = {} }) {
 
 // A warning keeps the API's hint if the web UI has none, because it may be about a job for the command line.
 export const warningInPageWords = (warning) => ({ ...warning, hint: WORDS[warning.code]?.[1] ?? warning.hint });
+
+// Typed text as a segment of a request's path. Even if encoded, a slash or only dots would lead to another operation.
+export function pathSegment(field, text) {
+  if (/\/|^\.{0,2}$/.test(text)) throw fieldError(field, `'${text}' is not a name`);
+  return encodeURIComponent(text);
+}
 
 // An error that the web UI finds itself. A form shows it at the field of that name.
 export const fieldError = (name, message) => Object.assign(new Error(message), { fields: { [name]: message } });

@@ -26,16 +26,19 @@ export function clearErrors(container) {
   for (const input of container.querySelectorAll("[aria-invalid]")) input.ariaInvalid = null;
 }
 
-// Of a list and the input that it reveals, the input is meant.
-const inputOf = (container, name) =>
-  [...container.querySelectorAll(".field :is(input, select, textarea)")].findLast(
-    (input) => (input.name === name || input.dataset.field?.split(" ").includes(name)) && !input.closest("[hidden]"),
-  );
+// Null if several inputs stand for the field, because the error does not say which of them is wrong.
+function inputOf(container, name) {
+  const standsForIt = (input) => input.name === name || input.dataset.field?.split(" ").includes(name);
+  const inputs = [...container.querySelectorAll(".field :is(input, select, textarea)")].filter(standsForIt);
+  const shown = inputs.filter((input) => !input.closest("[hidden]"));
+  return shown.length === 1 ? shown[0] : null;
+}
 
 function showAtField(input, reason, hint) {
   if (!input) return false;
   const field = input.closest(".field");
-  const note = h("p", { class: "wrong at-field", role: "alert" }, parts(`${field.firstChild.textContent}: ${reason}`, hint));
+  const label = field.firstChild.textContent;
+  const note = h("p", { class: "wrong at-field", role: "alert" }, parts(`${label}: ${reason}`, hint));
   input.ariaInvalid = "true";
   input.closest("details")?.setAttribute("open", "");
   field.after(note);

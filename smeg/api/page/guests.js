@@ -77,7 +77,7 @@ function reachFields(client, world, mesh) {
   function addLine() {
     const destination = h("select", { required: true });
     sections.then((loaded) => setOptions(destination, [["", "Choose…"]], loaded));
-    const line = { destination, ports: portsField() };
+    const line = { destination, ports: portsField("reach") };
     const remove = () => {
       lines.delete(line);
       row.remove();

@@ -1,13 +1,15 @@
 // The dialogs that change this node: its name, its alias and description, its services, and its WireGuard key.
 
 import { choice, close, field, meshField, open, requestButton } from "./dialog.js";
+import { fieldError } from "./error_words.js";
 import { table } from "./lookups.js";
-import { readable } from "./names.js";
+import { comparable, readable } from "./names.js";
 import { showCommand } from "./other_machine.js";
 import { h } from "./words.js";
 
 // The name of a service becomes a part of a path, where "/" or "#" would mean something else.
 const SERVICE = { pattern: "[A-Za-z0-9\\-]+", title: "Letters, digits and hyphens" };
+const NAME = /^(?!-)[\p{L}\p{M}\p{Nd}-]+(?<!-)$/u;
 
 // Each machine decides its own name, so for another machine this only shows the command.
 export function rename(client, world, node, changed) {
@@ -18,12 +20,24 @@ export function rename(client, world, node, changed) {
     field("New name", input, "IP addresses and permissions stay the same. The old DNS name stops working."),
   ];
   open(`Rename ${present}`, fields, isOwn ? "Rename" : "Show the command", async ({ name }) => {
-    if (!isOwn) return showCommand(present, ["rename", name.trim()], `Only ${present} itself can change its name.`);
+    if (!isOwn) {
+      checkNewName(world, node, name.trim());
+      return showCommand(present, ["rename", name.trim()], `Only ${present} itself can change its name.`);
+    }
     const renamed = await client.request("PUT", "/name", { name });
     close();
     changed(renamed.changed ? `${present} is now called ${readable(renamed.name)}` : "Nothing has changed");
   });
   input.select();
+}
+
+// The other machine decides. This spares the user a walk to it with a command that must fail.
+function checkNewName(world, node, name) {
+  if (!NAME.test(name)) throw fieldError("name", "use only letters and digits, with hyphens between them");
+  const others = [...world.nodes.values()].filter((other) => other.id !== node.id);
+  const rows = others.flatMap((other) => [...other.rows.values()]).filter((row) => node.rows.has(row.mesh));
+  const taken = rows.flatMap((row) => [row.label ?? row.name, row.alias ?? ""]).map(comparable);
+  if (taken.includes(comparable(name))) throw fieldError("name", `${name} is the name of another machine`);
 }
 
 export function editAlias(client, world, node, changed) {

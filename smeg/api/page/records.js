@@ -1,10 +1,11 @@
 // What DNS records and services share: one name belongs to at most one of them.
 
 import { close, open } from "./dialog.js";
+import { pathSegment } from "./error_words.js";
 import { readable } from "./names.js";
 import { collator, h } from "./words.js";
 
-export const recordPath = (mesh, kind, name) => `/meshes/${mesh}/${kind}/${encodeURIComponent(name)}`;
+export const recordPath = (mesh, kind, name) => `/meshes/${mesh}/${kind}/${pathSegment("name", name)}`;
 
 export const warningsOf = ({ warnings }) => warnings.map((warning) => `Warning: ${warning}`);
 

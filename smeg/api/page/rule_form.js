@@ -1,6 +1,7 @@
 // The form beside the YAML, which adds a rule from pickers. smeg-api writes the YAML (smeg/acl/editing.py).
 
 import { choice, field, form, setOptions } from "./dialog.js";
+import { fieldError } from "./error_words.js";
 import { readable } from "./names.js";
 import { collator, h, splitWords } from "./words.js";
 
@@ -34,10 +35,10 @@ export function ruleForm(world, mesh, add) {
   return { element: form(fields, "Add rule", send, { kind: null }), refresh };
 }
 
-// `values()` gives the chosen ports, and none for all traffic. `name` is that of the typed ports in the form.
-export function portsField(name = null) {
+// `values()` gives the chosen ports, and none for all traffic. `apiField` is the field of the request that has them.
+export function portsField(apiField) {
   const service = choice(null, PORTS);
-  const typed = h("input", { name, placeholder: "443, 8000-8100, 53/udp", autocomplete: "off" });
+  const typed = h("input", { "data-field": apiField, placeholder: "443, 8000-8100, 53/udp", autocomplete: "off" });
   const custom = field("Port numbers", typed, "A number without a protocol means TCP and UDP.");
   const adapt = () => {
     typed.required = service.value === CUSTOM;
@@ -48,7 +49,7 @@ export function portsField(name = null) {
   const values = () => {
     const ports = splitWords(typed.required ? typed.value.replace(/\s*([-/])\s*/g, "$1") : service.value);
     // An empty list would allow all traffic.
-    if (typed.required && !ports.length) throw new Error("Enter at least one port.");
+    if (typed.required && !ports.length) throw fieldError(apiField, "enter at least one port");
     return ports;
   };
   return { fields: [field("Ports", service), custom], values };
