@@ -34,6 +34,7 @@ def unmatched_bracket(tokens: Iterable[Token]) -> Finding | None:
     previous = ""
     for token in tokens:
         kind = str(token.id)  # type: ignore[attr-defined]  # The stubs lack it.
+        assert token.start_mark is not None, "the scanner sets it"
         line = token.start_mark.line
         if kind == "<tag>":  # Text that begins with ! swallows a bracket after it.
             return None
@@ -87,7 +88,8 @@ def wrong_indentation(text: str, problem: Mark) -> Finding | None:
     siblings = [level for level in _open_levels(above) if level.is_entry == own.is_entry]
     if not siblings:
         return None
-    model = min(siblings, key=lambda level: abs(level.column - own.column))
+    column = own.column
+    model = min(siblings, key=lambda level: abs(level.column - column))
     if model.column == own.column:
         return None
 

@@ -14,7 +14,7 @@ REFUSED = (400, 401, 404, 405, 409, 422)
 
 
 @pytest.fixture(scope="module")
-def home(tmp_path_factory):
+def api(tmp_path_factory):
     folder = tmp_path_factory.mktemp("words")
     with daemon_factory() as make:
         ada, cy = make(folder / "ada"), make(folder / "cy")
@@ -22,12 +22,12 @@ def home(tmp_path_factory):
         cy.start()
         form_mesh("home", ada, cy)
         with api_service(ada.socket) as api:
-            yield ada, api
+            yield api
 
 
 @pytest.fixture
-def page(browser, home):
-    with opened(browser, home[1], refused=REFUSED) as page:
+def page(browser, api):
+    with opened(browser, api, refused=REFUSED) as page:
         yield page
 
 
@@ -81,28 +81,29 @@ def test_the_errors_of_a_guest_stand_at_their_fields(page):
     assert dialog.locator("[type=date]:out-of-range").count() == 1
 
 
-def test_an_error_of_a_devices_file_names_its_field_and_not_the_option(home):
-    _, api = home
+def test_an_error_of_a_devices_file_names_its_field_and_not_the_option(api):
     status, answer = api.ask("POST", "/api/v2/meshes/home/device-files", {"name": "phone", "endpoint": "a b"})
     assert (status, list(answer["error"]["fields"])) == (400, ["endpoint"])
     assert not FOREIGN.search(answer["error"]["fields"]["endpoint"])
 
 
-def test_a_token_with_a_typographic_dash_is_called_invalid(browser, home):
+def test_a_token_with_a_typographic_dash_is_called_invalid(browser, api):
     with browser.new_context() as context:
         page = context.new_page()
-        page.goto(home[1].url)
+        page.goto(api.url)
         page.locator("[name=token]").fill("abc\N{EN DASH}def")
         press(page, "Sign in")
         assert not FOREIGN.search(page.get_by_role("alert").filter(has_text="token is not valid").inner_text())
 
 
-def test_the_rules_show_a_person_as_typed(page, home):
-    ada, _ = home
-    ada.call("grant", mesh="home", node="cy", owner="zoë-müller")
-    ada.call("rules-apply", mesh="home", text="allow:\n  - {from: ada}\n  - {from: user:zoë-müller, to: ada}\n")
+def test_the_rules_show_a_person_as_typed(page, api):
+    api.does("POST", "/api/v2/meshes/home/grants", {"node": "cy", "owner": "zoë-müller"})
+    api.does(
+        "PUT", "/api/v2/meshes/home/rules", {"text": "allow:\n  - {from: ada}\n  - {from: user:zoë-müller, to: ada}\n"}
+    )
     open_rules(page)
     assert "user:zoë-müller" in rules_text(page).input_value()
     rules_text(page).fill("allow:\n  - {from: ada}\n  - {from: zoë-müller}\n")
+    press(page, "Check")
     page.get_by_text("did you mean user:zoë-müller?").wait_for()
     assert "xn--" not in page.locator("body").inner_text()

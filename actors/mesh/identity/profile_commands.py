@@ -19,7 +19,7 @@ from smeg.dns.aliases import may_share_alias
 from smeg.documents.addresses import node_id
 from smeg.documents.profile import PROTOCOLS, NodeProfile, read_service
 from smeg.documents.records import Record
-from smeg.errors import LocalError, about_field, Problem, set_in_configuration_error
+from smeg.errors import LocalError, Problem, about_field, set_in_configuration_error
 from smeg.model.membership import published_ports
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.problems.names import MEMBER_RECORD_FULL
