@@ -62,8 +62,7 @@ def test_a_client_that_packets_do_not_reach_has_a_sign_and_a_banner(browser: Bro
     laptop.host.run(["nft", "-f", "-"], input=ONLY_GOSSIP)
     wait_for("status notes it", is_noted, 30)
     with api_service(nodes.control_socket(gate.host)) as api, opened(browser, api) as page:
-        page.locator("#notes summary").click()
-        page.locator("#notes .note").get_by_text("packets do not reach laptop in home").wait_for()
+        page.locator("#attention .outage").get_by_text("packets do not reach laptop in home").wait_for()
         page.get_by_role("button", name="Show them").click()
         page.locator("#shown").get_by_text("1 of 2 shown").wait_for()
         row(page, "laptop").locator(".dot.unreachable").click()
