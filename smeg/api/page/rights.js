@@ -2,7 +2,7 @@
 
 import { cancellations, checkRemovable } from "./access.js";
 import { choice, close, field, meshField, open } from "./dialog.js";
-import { warningInPageWords } from "./error_words.js";
+import { fieldError, warningInPageWords } from "./error_words.js";
 import { comparable, readable } from "./names.js";
 import { lossesOf } from "./users.js";
 import { errorText, h, splitWords } from "./words.js";
@@ -21,6 +21,16 @@ function rightWords(name, { role, prefixes, exit }) {
 
 const lowered = (tag) => readable(tag.toLowerCase());
 const missingIn = (tags, others) => tags.filter((tag) => !others.map(comparable).includes(comparable(tag)));
+
+// A revocation of what the member lacks succeeds, but is probably a typing error. Only the daemon compares subnets.
+function checkRevoked(name, before, after, { exit, prefixes }) {
+  if (!before) return;
+  const hasLostSubnet = before.prefixes.some((prefix) => !after.prefixes.includes(prefix));
+  const hasLostExit = before.exit && !after.exit;
+  if (hasLostSubnet || hasLostExit) return;
+  if (prefixes.length) throw fieldError("prefixes", `${name} has no permission to share ${prefixes.join(", ")}`);
+  if (exit) throw new Error(`${name} has no permission to be an exit node.`);
+}
 
 export function rights(client, world, node, changed) {
   const meshes = world.meshesOf(node);
@@ -80,12 +90,16 @@ export function rights(client, world, node, changed) {
       warnedOf = revocation;
       if (losses.length) throw Object.assign(new Error(losses.join(" ")), { hint: "Press Save again to revoke it." });
     }
+    const before = node.rows.get(chosenMesh());
     let tags = null;
     if (added.length) ({ tags } = await change("grants", { tags: added }));
     const revoked = removed.length && (await change("revocations", { tags: removed }));
+    if (revoked && !revoked.changed && !added.length && !hasOthers)
+      throw fieldError("tags", `${node.name} has no tag ${removed.join(" or ")}`);
     if (revoked) ({ tags } = revoked);
     if (tags && values.how === "grants") tags = [...new Set([...typed, ...tags].map(lowered))];
     const granted = hasOthers && (await change(values.how, values.role ? { ...others, role: values.role } : others));
+    if (granted && !revoked && values.how === "revocations") checkRevoked(node.name, before.rights, granted, others);
     close();
     const warnings = (granted?.warnings ?? []).map((warning) => `Warning: ${errorText(warningInPageWords(warning))}`);
     const outcome = [tags && tagWords(node.name, tags), granted && rightWords(node.name, granted)];
