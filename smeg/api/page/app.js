@@ -302,7 +302,6 @@ NARROW.addEventListener("change", show);
 addEventListener("hashchange", show);
 
 function showEvent(event) {
-  document.dispatchEvent(new CustomEvent("happened", { detail: event }));
   graph.pulse(event.node);
 }
 
