@@ -109,7 +109,13 @@ def test_guests_reach_what_was_chosen_and_nobody_else_loses_access(world, office
         devices = server.call("list-devices", mesh="home")["devices"]
         office.watch(omar.host, next(row["address"] for row in devices if row["name"] == "omar-phone"))
         expect_new("omar", {"printer", "nas:8000"})
+        expected["bench"].remove("omar")  # His file routes only his own mesh and his reach.
         check_access()
+
+        page.get_by_role("row", name="omar-phone").get_by_role("button", name="Add a phone…").click()
+        press(page, "Add")
+        dialog.get_by_text("omar-phone-2 was added").wait_for()
+        assert SUBNET in take("Configuration")
 
         begin("dana")
         dialog.get_by_label("May reach").select_option("Whatever the access rules allow")
