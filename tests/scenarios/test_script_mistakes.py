@@ -54,7 +54,7 @@ def mistakes(text: str) -> list[str]:
         ("after: death", "after: birth", "19: known-by-all: there is no event birth"),
         ("[converged, {", "[konverged, {", "konverged is not a check; did you mean converged?"),
         ("mesh: demo", "mash: demo", "22: converged.mash: is not known; did you mean mesh?"),
-        ("heal:", "heal: [", "; expected YAML"),
+        ("heal:", "heal: [", "a [ is not closed"),
         ("the leader's host loses its power", '"a\\ud800b"', "1: about: holds U+D800, which nobody can read"),
         ("the leader's host loses its power", '"\\e[31m"', "1: about: holds U+001B, which nobody can read"),
         ("count: rest", "count: rest, speaks: release-3", "speaks: release-3 is no longer supported; expected one of"),
