@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import product
-from typing import TypeVar
 
 import dns.message
 
@@ -28,7 +27,6 @@ _ZONE_UPDATES = (m.FactsChanged, m.LivenessChanged, m.RoutesChanged)
 _BRIDGE_UPDATES = (m.MeshStarted, m.AdvertisementsChanged)
 _LatestUpdates = dict[str, dict[type[Message], Message]]
 """By mesh id and message type."""
-M = TypeVar("M", bound=Message)
 
 
 class _DeviceZone(Zone):
@@ -140,6 +138,6 @@ class NamesForDevices:
             if started is not None and any(each.subnet_of(prefix) for each in reached):
                 yield started
 
-    def _latest_of(self, mesh: str, kind: type[M]) -> M | None:
+    def _latest_of[M: Message](self, mesh: str, kind: type[M]) -> M | None:
         found = self._latest.get(mesh, {}).get(kind)
         return found if isinstance(found, kind) else None

@@ -127,7 +127,7 @@ class ToSplitDns(Struct, frozen=True):
             response = empty_response(query, dns.rcode.NOERROR)
             response.flags |= dns.flags.TC
             return response.to_wire()
-        except (dns.exception.DNSException, ValueError):
+        except dns.exception.DNSException, ValueError:
             return empty_response(query, dns.rcode.SERVFAIL).to_wire()
 
     def _rewrite_rrsets(self, sets: Iterable[dns.rrset.RRset]) -> Iterator[dns.rrset.RRset]:

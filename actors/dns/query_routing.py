@@ -260,7 +260,7 @@ def _is_mdns_name(query: dns.message.Message) -> bool:
 def _is_private_reverse_name(query: dns.message.Message) -> bool:
     try:
         return not ip_address(dns.reversename.to_address(query.question[0].name)).is_global
-    except (dns.exception.DNSException, ValueError):
+    except dns.exception.DNSException, ValueError:
         return False
 
 

@@ -100,7 +100,7 @@ class Responder:
             response = dns.message.make_response(query, our_payload=MAX_UDP_SIZE, pad=0)
             max_size = max_answer_size(query, tcp)
             self._populate(response, query, max_size, now)
-        except (dns.exception.DNSException, ValueError):
+        except dns.exception.DNSException, ValueError:
             return error_header(flags, dns.rcode.FORMERR)
         return response.to_wire(max_size=max_size, prefer_truncation=True, want_shuffle=False)
 

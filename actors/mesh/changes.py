@@ -18,12 +18,12 @@ Annexes and most fields of this node's record need no `Change` of their own: `pu
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Generic
+from typing import Any
 
 from msgspec import Struct
 
 from smeg import messages as m
-from smeg.commands.declaration import R
+from smeg.commands.declaration import Fields
 from smeg.errors import LocalError, Problem
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.util.core import Message
@@ -34,7 +34,7 @@ RETRY_AFTER = 5.0
 """Seconds after which a change is sent to the store again."""
 
 
-class Change(Struct, Generic[R], frozen=True, kw_only=True):
+class Change[R: Fields](Struct, frozen=True, kw_only=True):
     """The documents and files that a command or a timer saves. If there are none, only the response is sent."""
 
     documents: tuple[bytes, ...] = ()

@@ -7,19 +7,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from actors.mesh.changes import Change
 from actors.mesh.context import MeshContext
-from smeg.commands.declaration import A, Command, R
+from smeg.commands.declaration import Command, Fields
 
-_Owner = TypeVar("_Owner")
-Handler = Callable[[_Owner, A], Change[R]]
+type Handler[Owner, A: Fields, R: Fields] = Callable[[Owner, A], Change[R]]
 FUNCTIONS: dict[Command[Any, Any], Handler[MeshContext, Any, Any]] = {}
 METHODS: dict[Command[Any, Any], Handler[Any, Any, Any]] = {}
 
 
-def handles(command: Command[A, R]) -> Callable[[Handler[MeshContext, A, R]], Handler[MeshContext, A, R]]:
+def handles[A: Fields, R: Fields](
+    command: Command[A, R],
+) -> Callable[[Handler[MeshContext, A, R]], Handler[MeshContext, A, R]]:
     """Register a function whose first argument is the `MeshContext`."""
 
     def register(function: Handler[MeshContext, A, R]) -> Handler[MeshContext, A, R]:
@@ -29,17 +30,21 @@ def handles(command: Command[A, R]) -> Callable[[Handler[MeshContext, A, R]], Ha
     return register
 
 
-def method_handles(command: Command[A, R]) -> Callable[[Handler[_Owner, A, R]], Handler[_Owner, A, R]]:
+def method_handles[A: Fields, R: Fields, Owner](
+    command: Command[A, R],
+) -> Callable[[Handler[Owner, A, R]], Handler[Owner, A, R]]:
     """Register a method. Its object has to be passed to `handler_for`, usually by `Behaviours.with_commands`."""
 
-    def register(method: Handler[_Owner, A, R]) -> Handler[_Owner, A, R]:
+    def register(method: Handler[Owner, A, R]) -> Handler[Owner, A, R]:
         METHODS[command] = method
         return method
 
     return register
 
 
-def handler_for(command: Command[A, R], context: MeshContext, objects: Iterable[object]) -> Callable[[A], Change[R]]:
+def handler_for[A: Fields, R: Fields](
+    command: Command[A, R], context: MeshContext, objects: Iterable[object]
+) -> Callable[[A], Change[R]]:
     """The command's handler, bound to the context or to its object. Raises `LookupError` if the command has no handler,
     or unless exactly one of the `objects` has the method."""
     if command in FUNCTIONS:

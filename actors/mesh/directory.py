@@ -12,7 +12,6 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from itertools import chain, islice
 from random import Random
-from typing import TypeVar
 
 from immutables import Map
 
@@ -33,8 +32,6 @@ from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.merged_state import MergedState
 from smeg.util.core import Message
-
-D = TypeVar("D", bound=AdminDocument)
 
 
 class MemberDirectory:
@@ -99,7 +96,7 @@ class MemberDirectory:
             self._inventory = Inventory(self.facts, self._membership, self._authority)
         return self._inventory
 
-    def documents(self, kind: type[D]) -> list[D]:
+    def documents[D: AdminDocument](self, kind: type[D]) -> list[D]:
         return [each for each in self.facts.settings.documents.values() if isinstance(each, kind)]
 
     def setting(self, name: str) -> MergedState:

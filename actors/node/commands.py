@@ -24,7 +24,7 @@ from smeg.commands.admins import ROOT_EXPORTED
 from smeg.commands.alerts import NOTIFY_ADD, NOTIFY_LIST, NOTIFY_OFF, AddWebhookRequest
 from smeg.commands.catalogue import find
 from smeg.commands.checking import validate_arguments
-from smeg.commands.declaration import A, Command
+from smeg.commands.declaration import Command, Fields
 from smeg.commands.devices import ADD_DEVICE, DEVICE_HOST, RENEW_DEVICE, AddDeviceRequest, PeerHostRequest
 from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, NEW_MESH, JoinMeshRequest, NewMeshRequest
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackupWrittenRequest
@@ -70,11 +70,11 @@ class CommandContext(Struct, frozen=True):
         return self.supervisor.forward((ActorKind.STORE, ""), message, _NO_STORE)
 
 
-Handler = Callable[[CommandContext, A], list[Message]]
+type Handler[A: Fields] = Callable[[CommandContext, A], list[Message]]
 HANDLERS: dict[Command[Any, Any], Handler[Any]] = {}
 
 
-def handles(command: Command[A, Any]) -> Callable[[Handler[A]], Handler[Any]]:
+def handles[A: Fields](command: Command[A, Any]) -> Callable[[Handler[A]], Handler[Any]]:
     """Register a handler. It gets validated arguments, and returns the messages to send or raises `LocalError`."""
 
     def register(handler: Handler[A]) -> Handler[A]:

@@ -11,7 +11,7 @@ from typing import Any
 
 from actors.node import exit_overrides, node_name, shares
 from actors.root_helper.protected_files import with_accepted_domains
-from smeg.commands.declaration import A, Command, R
+from smeg.commands.declaration import Command, Fields
 from smeg.commands.exits import EXIT_OFFER, EXIT_PAUSE, EXIT_USE
 from smeg.commands.node import RENAME
 from smeg.commands.shares import IPV4, SHARE, UNSHARE
@@ -24,11 +24,11 @@ from smeg.edges.disk.state_files import EXIT, RENAMED, RESTORED_NAME, SHARES
 from smeg.edges.exit_setting import with_exit_override
 from smeg.util.replacing import replace
 
-Handler = Callable[[Config, A, int], tuple[Config, R]]
+type Handler[A: Fields, R: Fields] = Callable[[Config, A, int], tuple[Config, R]]
 """Maps the configuration, validated arguments and Unix time to a new configuration and a reply. Raises `LocalError`."""
 
 
-def _replying_changed(change: Callable[[Config, A, int], Config]) -> Handler[A, Changed]:
+def _replying_changed[A: Fields](change: Callable[[Config, A, int], Config]) -> Handler[A, Changed]:
     def handle(config: Config, arguments: A, wall: int) -> tuple[Config, Changed]:
         after = change(config, arguments, wall)
         return after, {"changed": after != config}
@@ -59,7 +59,9 @@ def with_overrides(config: Config) -> Config:
     return replace(config, shared=shared).with_damage(damage)
 
 
-def run_override(command: Command[A, R], config: Config, arguments: A, wall: int) -> tuple[Config, R]:
+def run_override[A: Fields, R: Fields](
+    command: Command[A, R], config: Config, arguments: A, wall: int
+) -> tuple[Config, R]:
     """Like the command's `Handler`. The command sets its value anew, so any damage of its file ends."""
     overridden, result = OVERRIDE_HANDLERS[command](config, arguments, wall)
     return overridden.without_damage(*_FILES_BY_COMMAND[command]), result

@@ -59,7 +59,7 @@ def read(body: bytes) -> KeyMessage:
     try:
         step, refusal, reply_to, key = _HEAD.unpack_from(body)
         message = KeyMessage(Step(step), key, reply_to, REFUSALS[refusal], body[_HEAD.size :])
-    except (struct.error, ValueError, IndexError):
+    except struct.error, ValueError, IndexError:
         raise RemoteError("malformed", "this message about a preshared key cannot be read") from None
 
     expected_bytes = DATA_BYTES.get(message.step, 0) if message.refusal is None else 0

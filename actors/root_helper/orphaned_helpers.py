@@ -50,7 +50,7 @@ def _is_orphaned(pid: int, daemon: User) -> bool:
             return False
         parent = Path("/proc", str(_status_field(process, b"PPid")))
         return _status_field(parent, b"Uid") != daemon.uid
-    except (FileNotFoundError, ProcessLookupError, PermissionError):
+    except FileNotFoundError, ProcessLookupError, PermissionError:
         # The process has exited, or has privileges that a helper of this service cannot have.
         return False
 

@@ -45,7 +45,7 @@ class SkewedClocks:
             if mtime == self._mtime:
                 return
             offset, rate = Path(self._path).read_text().split()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return
         # The monotonic clock never jumps. From now on it only runs at another rate.
         self._base_value = self._base_value + (now - self._base_time) * self._rate

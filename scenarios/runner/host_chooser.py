@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from random import Random
-from typing import TypeVar
 
 from scenarios.runner.ground_truth import GroundTruth
 from scenarios.runner.testbed import Testbed, most_followed_leader
 from scenarios.script import selectors as s
 from scenarios.script.model import Script
 from scenarios.script.selectors import Selection, Selector
-
-T = TypeVar("T")
 
 
 class HostChooser:
@@ -68,7 +65,7 @@ class HostChooser:
             resolved.append(unassigned)
         return tuple(resolved)
 
-    def sample(self, among: Sequence[T], count: int) -> list[T]:
+    def sample[T](self, among: Sequence[T], count: int) -> list[T]:
         return self._random.sample(among, min(count, len(among)))
 
     def leader(self, mesh: str) -> str | None:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import orjson
 
@@ -24,7 +24,6 @@ MAX_RECORD_BYTES = 256 * 1024 * 1024
 MAX_SEED = 2**63 - 1
 """The largest number that a record can hold."""
 WORLDS = ("simulated", "real")
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,7 +183,7 @@ def _parse_run(fields: Any) -> Run:
     return run
 
 
-def _expect(value: object, kind: type[T]) -> T:
+def _expect[T](value: object, kind: type[T]) -> T:
     if not isinstance(value, kind) or isinstance(value, bool):
         raise TypeError(f"{type(value).__name__} where {'text' if kind is str else 'a number'} should be")
     return value

@@ -18,7 +18,6 @@ from collections.abc import Callable, Iterator, Mapping
 from difflib import get_close_matches
 from functools import lru_cache
 from ipaddress import ip_network
-from typing import TypeVar
 
 from msgspec import Struct, field
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
@@ -48,7 +47,6 @@ _PORTS = "ports such as 443, 8000-8100, 53/udp, ssh or icmp"
 _RULE_KEYS = ("from", "to", "ports")
 _TEST_KEYS = ("from", "to", "port", "reach")
 _DENYING_KEYS = ("deny", "block", "drop", "reject", "except", "exclude", "not")
-_T = TypeVar("_T")
 
 
 class Rule(Struct, frozen=True):
@@ -212,7 +210,7 @@ class RulesParser(YamlReader):
                 message = f"groups.{name}: has groups nested more than {MAX_DEPTH} deep; expected fewer levels"
                 self.signing_errors.append((self._group_lines[name], message))
 
-    def _scalar(self, node: Node, path: str, expected: str, parse: Callable[[str], _T]) -> _T | None:
+    def _scalar[T](self, node: Node, path: str, expected: str, parse: Callable[[str], T]) -> T | None:
         """The parsed value, or None after an error."""
         # With the YAML tag `!db`, users mean "not db", and the usual advice to quote it would not help.
         if node.tag.startswith("!"):

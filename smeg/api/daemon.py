@@ -9,7 +9,7 @@ from typing import Annotated
 
 from fastapi import Depends, Request
 
-from smeg.commands.declaration import Call, R
+from smeg.commands.declaration import Call, Fields
 from smeg.edges.control import send
 from smeg.errors import Problem
 
@@ -41,7 +41,7 @@ class Daemon:
     timeout: float = 10.0
     """Seconds to wait for a response."""
 
-    def ask(self, call: Call[R], /) -> R:
+    def ask[R: Fields](self, call: Call[R], /) -> R:
         """Send a command, and block until its response arrives. Raises `SmegError`."""
         return send(self.socket, call, max(self.timeout, call.timeout_seconds))
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from inspect import Parameter, Signature, getdoc, signature
-from typing import Annotated, Any, TypeVar, get_type_hints
+from typing import Annotated, Any, get_type_hints
 
 from fastapi import APIRouter, Path, Query, Request, Response
 
@@ -16,11 +16,9 @@ from smeg.api.responses import json_response
 from smeg.api.schemas import body_model, field_documentation, response_type
 from smeg.commands.catalogue import COMMANDS
 from smeg.commands.checking import fields_of
-from smeg.commands.declaration import A, Command, Http, R
+from smeg.commands.declaration import Command, Fields, Http
 
-T = TypeVar("T")
-Function = Callable[[Daemon, A], T]
-F = TypeVar("F", bound=Callable[..., object])
+type Function[A: Fields, T] = Callable[[Daemon, A], T]
 _QUERY_SUFFIX = "_"
 """Turns the name of a query parameter into an identifier, because it may be a keyword of Python, such as `for`."""
 
@@ -36,11 +34,11 @@ def declared_operations() -> APIRouter:
     return router
 
 
-def _forwarder(command: Command[A, R]) -> Function[A, R]:
+def _forwarder[A: Fields, R: Fields](command: Command[A, R]) -> Function[A, R]:
     return lambda daemon, arguments: daemon.ask(command(arguments))
 
 
-def operation(router: APIRouter, http: Http) -> Callable[[F], F]:
+def operation[F: Callable[..., object]](router: APIRouter, http: Http) -> Callable[[F], F]:
     """A decorator that registers a function as an operation, described by its name, its docstring and its type hints.
     The function takes `daemon` and `arguments`, and optionally `request`."""
 

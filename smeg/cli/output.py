@@ -21,7 +21,6 @@ import click
 
 from smeg.cli.sudo import with_sudo_in_text
 from smeg.cli.wrapping import width_on_terminal, wrapped
-from smeg.commands.declaration import R
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.util.dns_labels import readable
 from smeg.util.notation import short_duration
@@ -49,7 +48,7 @@ TERMINAL_STATE_NAMES = {"alive": "online", "pruned": "offline"}
 """Friendlier names of member states, for terminals only."""
 
 Row = Mapping[str, object]
-Cell = str | Callable[[R], str]
+type Cell[R: Mapping[str, object]] = str | Callable[[R], str]
 """How a column gets its text: the name of a field of the row, or a function of the row."""
 
 
@@ -174,18 +173,20 @@ def show_fields(fields: Iterable[tuple[str, str]]) -> None:
         print_message(shown.rstrip(), prefix)
 
 
-def show_rows(rows: Iterable[R], columns: Mapping[str, Cell[R]], optional: Sequence[str] = ()) -> None:
+def show_rows[R: Mapping[str, object]](
+    rows: Iterable[R], columns: Mapping[str, Cell[R]], optional: Sequence[str] = ()
+) -> None:
     """Print one table line per row. `columns` maps each heading to its `Cell`. For `optional`, see `show_table`."""
     show_table(list(columns), _cells(rows, columns), optional)
 
 
-def show_rows_unwrapped(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> None:
+def show_rows_unwrapped[R: Mapping[str, object]](rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> None:
     """Like `show_rows`, but never drops a column or wraps a line, however narrow the terminal is."""
     cells = _sanitised(_cells(rows, columns))
     _print_aligned(list(columns), _with_dashes(cells))
 
 
-def _cells(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> list[list[str]]:
+def _cells[R: Mapping[str, object]](rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> list[list[str]]:
     cells = []
     for row in rows:
         texts = [cell_text(row, cell) if isinstance(cell, str) else cell(row) for cell in columns.values()]

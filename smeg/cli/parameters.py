@@ -10,12 +10,12 @@ import re
 from collections.abc import Callable, Container, Mapping, Sequence
 from functools import partial, wraps
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import click
 
 from smeg.cli.settings import CliSettings, DaemonClient
-from smeg.commands.declaration import Call, R
+from smeg.commands.declaration import Call, Fields
 from smeg.commands.members import MEMBERS, MemberList
 from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.commands.node import STATUS
@@ -26,7 +26,6 @@ from smeg.problems.members import EVICTED, REPLACED_BY_RESTORE
 from smeg.util import notation
 from smeg.util.dns_labels import LABEL_RULE, label
 
-_F = TypeVar("_F", bound=Callable[..., Any])
 FILE = click.Path(path_type=Path)
 _COMPLETION_TIMEOUT_SECONDS = 1.0
 _MAX_COMPLETIONS = 200
@@ -35,13 +34,13 @@ _MIN_ID_PREFIX = 4
 _FROM_COMMAND_LINE = click.core.ParameterSource.COMMANDLINE
 
 
-def config_option(command: _F) -> _F:
+def config_option[F: Callable[..., Any]](command: F) -> F:
     """Add the option --config to a command, as its argument `config_file`."""
     text = "The configuration file. Default: the one that smeg-node reads."
     return click.option("--config", "config_file", type=FILE, metavar="FILE", help=text)(command)
 
 
-def output_option(text: str) -> Callable[[_F], _F]:
+def output_option[F: Callable[..., Any]](text: str) -> Callable[[F], F]:
     """The option --output with this help text. Its value is None for standard output."""
 
     def file_or_none(context: click.Context, parameter: click.Parameter, path: Path | None) -> Path | None:
@@ -146,7 +145,7 @@ def _known_meshes(context: click.Context) -> list[MeshRow]:
         return []
 
 
-def _ask_for_completion(context: click.Context, call: Call[R]) -> R:
+def _ask_for_completion[R: Fields](context: click.Context, call: Call[R]) -> R:
     return (context.find_object(CliSettings) or CliSettings()).ask(call, _COMPLETION_TIMEOUT_SECONDS)
 
 
@@ -234,7 +233,7 @@ def _is_replaced(argument: click.Argument, opts: Mapping[str, Any]) -> bool:
     return isinstance(argument, ReplaceableArgument) and argument.is_replaced(opts)
 
 
-def mesh_argument(command: _F) -> _F:
+def mesh_argument[F: Callable[..., Any]](command: F) -> F:
     """Add the optional argument MESH to a command. It defaults to this node's only mesh."""
 
     @wraps(command)
@@ -242,7 +241,7 @@ def mesh_argument(command: _F) -> _F:
         settings = click.get_current_context().ensure_object(CliSettings)
         return command(*args, mesh=only_mesh(settings) if mesh is None else mesh, **kwargs)
 
-    return cast("_F", click.argument("mesh", cls=MeshArgument, type=MESH, required=False)(with_mesh))
+    return cast("F", click.argument("mesh", cls=MeshArgument, type=MESH, required=False)(with_mesh))
 
 
 def only_mesh(daemon: DaemonClient) -> str:

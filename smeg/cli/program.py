@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 import click
 from click.exceptions import NoArgsIsHelpError
@@ -40,8 +40,6 @@ INTERRUPTED = 130
 _COLOURS = {"error": "red", "hint": "cyan", "done": "green"}
 _DEFAULT_HINT = "`smeg-cli status` shows whether smeg-node has a problem"
 
-_F = TypeVar("_F", bound=Callable[..., Any])
-
 
 def _store_option(context: click.Context, parameter: click.Parameter, value: object) -> None:
     settings = context.ensure_object(CliSettings)
@@ -50,7 +48,7 @@ def _store_option(context: click.Context, parameter: click.Parameter, value: obj
         setattr(settings, parameter.name, value)
 
 
-def shared_options(command: _F, formats: Sequence[str] = FORMATS) -> _F:
+def shared_options[F: Callable[..., Any]](command: F, formats: Sequence[str] = FORMATS) -> F:
     """Add --socket, --json, --format and --timeout to a command. Their values go to the context's `CliSettings`."""
     for option in (
         click.option("--timeout", type=seconds, metavar="TIME", expose_value=False,
@@ -112,7 +110,7 @@ class Program(SectionedGroup):
             sys.stdout.flush()
         except BrokenPipeError:
             _exit(FAILED)
-        except (click.Abort, KeyboardInterrupt):
+        except click.Abort, KeyboardInterrupt:
             _exit(INTERRUPTED)
         except NoArgsIsHelpError as error:
             error.show()

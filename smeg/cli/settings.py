@@ -11,7 +11,7 @@ from typing import Protocol
 import click
 import orjson
 
-from smeg.commands.declaration import Call, R
+from smeg.commands.declaration import Call, Fields
 
 TABLE = "table"
 MACHINE_FORMATS = ("json", "yaml")
@@ -22,7 +22,7 @@ _DEFAULT_TIMEOUT_SECONDS = 10.0
 
 
 class DaemonClient(Protocol):
-    def ask(self, call: Call[R], /) -> R: ...
+    def ask[R: Fields](self, call: Call[R], /) -> R: ...
 
 
 @dataclass(slots=True)
@@ -56,7 +56,7 @@ class CliSettings:
 
         return self.socket or default_socket()
 
-    def ask(self, call: Call[R], /, timeout: float = _DEFAULT_TIMEOUT_SECONDS) -> R:
+    def ask[R: Fields](self, call: Call[R], /, timeout: float = _DEFAULT_TIMEOUT_SECONDS) -> R:
         """Send a command to the daemon, and return its response. Without --timeout, waits for `timeout` seconds or the
         command's own timeout, whichever is longer. Raises `SmegError`."""
         # Imported late: ZeroMQ is slow to import, and `--help` does not need it.
@@ -64,7 +64,7 @@ class CliSettings:
 
         return send(self.control_socket, call, self.timeout_or(max(timeout, call.timeout_seconds)))
 
-    def show(self, result: R, view: Callable[[R], None]) -> None:
+    def show[R: Fields](self, result: R, view: Callable[[R], None]) -> None:
         if self.machine_format is None:
             view(result)
         else:

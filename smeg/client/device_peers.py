@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple, cast
 
-from smeg.commands.declaration import Ask, Call, R
+from smeg.commands.declaration import Ask, Call, Fields
 from smeg.commands.devices import ASK_PEER, DEVICE_HOST, DEVICE_PEERS, DevicePeersRequest
 from smeg.errors import RemoteError, suppress_codes
 
@@ -18,7 +18,7 @@ class DevicePeer(NamedTuple):
     node: str = ""
     """The peer's id. Empty for this node."""
 
-    def ask(self, call: Call[R], /) -> R:
+    def ask[R: Fields](self, call: Call[R], /) -> R:
         if not self.node:
             return self.local(call)
         mesh = str(call.arguments["mesh"])

@@ -135,6 +135,6 @@ def _is_own_address(text: str) -> bool:
         family = socket.AF_INET6 if ip_address(text).version == 6 else socket.AF_INET
         with socket.socket(family, socket.SOCK_DGRAM) as probe:
             probe.bind((text, 0))
-    except (ValueError, OSError):
+    except ValueError, OSError:
         return False
     return True

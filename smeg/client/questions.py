@@ -4,18 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from smeg.client.device_peers import DevicePeer
-from smeg.commands.declaration import Ask, Call, R
+from smeg.commands.declaration import Ask, Call, Fields
 from smeg.commands.questions import ASKS_ITSELF, OUTCOME_OF_ERROR, Outcome
 from smeg.errors import Problem, RemoteError, SmegError
 
-T = TypeVar("T")
 MAX_OPEN_QUESTIONS = 32
 
 
-class Answer(NamedTuple, Generic[R]):
+class Answer[R: Fields](NamedTuple):
     """Has a `result` if the member has answered, and otherwise a `problem` in this machine's words."""
 
     outcome: Outcome
@@ -30,7 +29,7 @@ class Answer(NamedTuple, Generic[R]):
         return self.result
 
 
-def ask_member(ask: Ask, node: str, question: Call[R]) -> Answer[R]:
+def ask_member[R: Fields](ask: Ask, node: str, question: Call[R]) -> Answer[R]:
     """`node` is a name or an id, or empty for this node. Raises `SmegError` if this node cannot ask."""
     try:
         return Answer("answered", DevicePeer(ask, node).ask(question))
@@ -42,7 +41,7 @@ def ask_member(ask: Ask, node: str, question: Call[R]) -> Answer[R]:
         return Answer(OUTCOME_OF_ERROR[error.problem.code], problem=error.problem)
 
 
-def ask_each(nodes: Iterable[str], ask_one: Callable[[str], T]) -> Iterator[tuple[str, T]]:
+def ask_each[T](nodes: Iterable[str], ask_one: Callable[[str], T]) -> Iterator[tuple[str, T]]:
     """Yields each node with its result, in the order of arrival."""
     pool = ThreadPoolExecutor(MAX_OPEN_QUESTIONS)
     try:

@@ -12,7 +12,7 @@ from typing import Annotated, Any, Literal, NamedTuple, NotRequired, cast, get_a
 
 import msgspec
 
-from smeg.commands.declaration import A, Command
+from smeg.commands.declaration import Command, Fields
 from smeg.commands.values import Constraints
 from smeg.errors import LocalError
 from smeg.util.notation import duration_text
@@ -63,7 +63,7 @@ def range_error(limits: Constraints, number: float) -> str:
     return ""
 
 
-def validate_arguments(command: Command[A, Any], arguments: Mapping[str, object]) -> A:
+def validate_arguments[A: Fields](command: Command[A, Any], arguments: Mapping[str, object]) -> A:
     """Check types and top-level ranges, and drop unknown and null arguments. Raises `LocalError` (`bad-argument`)."""
     valid: dict[str, object] = {}
     for name, field in fields_of(command.arguments).items():

@@ -3,12 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Generic, Literal, NamedTuple, Protocol, TypeVar
-
-A = TypeVar("A", bound=Mapping[str, object])
-"""The request (argument) type of a command."""
-R = TypeVar("R", bound=Mapping[str, object])
-"""The response type of a command."""
+from typing import Literal, NamedTuple, Protocol
 
 ActorName = Literal["control", "node", "host", "mesh", "membership", "paths"]
 """The actor that handles a command. The last three exist once per mesh; the argument `mesh` selects the instance.
@@ -26,6 +21,9 @@ Prerequisite = Literal["members", "interface", "documents"]
 """A command's precondition after the daemon's start. It waits until the `members` are loaded, or until the `interface`
 has reported its state. A command that needs the `documents` (the mesh's replicated state) is refused during the initial
 sync, because it could lock out members that are not known yet, or build on an outdated setting."""
+
+type Fields = Mapping[str, object]
+"""The arguments of a command (`A`), or its response (`R`)."""
 
 
 class Http:
@@ -46,7 +44,7 @@ class Http:
         self.internal = internal
 
 
-class Command(Generic[A, R]):
+class Command[A: Fields, R: Fields]:
     """A command of the daemon. Calling it with arguments builds a `Call`, which an `Ask` function sends."""
 
     def __init__(
@@ -87,7 +85,7 @@ class Command(Generic[A, R]):
         return Call(self.name, non_null, self.timeout_seconds, self.complete)
 
 
-class Call(NamedTuple, Generic[R]):
+class Call[R: Fields](NamedTuple):
     """A command bound to its arguments. `R` is the type of its response."""
 
     name: str
@@ -99,4 +97,4 @@ class Call(NamedTuple, Generic[R]):
 class Ask(Protocol):
     """Sends a command to the daemon, and returns the response. Raises `SmegError`."""
 
-    def __call__(self, call: Call[R], /) -> R: ...
+    def __call__[R: Fields](self, call: Call[R], /) -> R: ...

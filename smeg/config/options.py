@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeVar
 
 from smeg.util.notation import short_repr
 
 Options = Mapping[str, str | list[str] | None]
 """A mapping as the user wrote it."""
-_T = TypeVar("_T")
 
 
 class OptionError(ValueError):
@@ -31,7 +29,7 @@ def check_option_names(options: Options, required: Sequence[str], optional: Sequ
         raise ValueError(f"is a mapping without {missing[0]}")
 
 
-def required(options: Options, name: str, check: Callable[[str | None], _T], expected: str) -> _T:
+def required[T](options: Options, name: str, check: Callable[[str | None], T], expected: str) -> T:
     value = options[name]
     if isinstance(value, list):
         raise OptionError(name, f"{name} is a list", expected)
@@ -41,5 +39,5 @@ def required(options: Options, name: str, check: Callable[[str | None], _T], exp
         raise OptionError(name, f"{name} {error}", expected) from None
 
 
-def optional(options: Options, name: str, check: Callable[[str | None], _T], expected: str, default: _T) -> _T:
+def optional[T](options: Options, name: str, check: Callable[[str | None], T], expected: str, default: T) -> T:
     return required(options, name, check, expected) if name in options else default

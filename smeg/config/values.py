@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from pathlib import Path
-from typing import TypeVar
 from unicodedata import normalize
 
 from smeg.model.host_setup.hooks import Command, parse_command
@@ -25,7 +24,6 @@ from smeg.util.domains import external_domain
 from smeg.util.notation import short_repr
 from smeg.util.text_decoding import one_line_problem
 
-_Number = TypeVar("_Number", int, float)
 PUBLIC_DNS_SERVER = "9.9.9.9"
 """Quad9. A peer's own resolvers will not do for a remote device: they may know private names."""
 MAX_SOCKET_PATH = 107
@@ -392,7 +390,7 @@ def seconds(low: float, high: float) -> Check:
     return lambda value: float(_check_range(notation.read_seconds(normalised_text(value)), low, high))
 
 
-def _check_range(number: _Number, low: float, high: float) -> _Number:
+def _check_range[Number: (int, float)](number: Number, low: float, high: float) -> Number:
     if not low <= number <= high:
         raise ValueError(f"is out of range, {short_repr(number)}")
     return number

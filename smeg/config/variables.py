@@ -113,7 +113,7 @@ def _closest_variable(variable: str, value: str, known: list[str]) -> str:
 
     # In a short name, one wrong letter or a transposition already falls below the cutoff above.
     for each, name in by_normalised.items():
-        has_one_wrong_letter = len(each) == len(normalised) and sum(map(ne, each, normalised)) == 1
+        has_one_wrong_letter = len(each) == len(normalised) and sum(map(ne, each, normalised, strict=True)) == 1
         is_transposed = sorted(each) == sorted(normalised)
         if has_one_wrong_letter or is_transposed:
             return name

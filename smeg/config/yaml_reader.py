@@ -7,7 +7,6 @@ is sixty, and `no` may be a name. Each value's validator (`check`) converts the 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from yaml.nodes import MappingNode, Node, ScalarNode
 
@@ -16,7 +15,6 @@ from smeg.config.yaml_diagnostics import normalise_whitespace
 from smeg.config.yaml_nodes import ONE_KEY_PER_LINE, compose, explain_non_mapping, last_line, line_of, scalar, shown_key
 
 DID_YOU_MEAN = "did you mean"
-_T = TypeVar("_T")
 Entries = dict[str, tuple[int, Node]]
 """The keys of a mapping, each with its line and its value."""
 
@@ -69,7 +67,7 @@ class YamlReader:
                 found[name.value] = line, value
         return found
 
-    def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], _T]) -> list[_T]:
+    def _value[T](self, node: Node, path: str, expected: str, check: Callable[[str | None], T]) -> list[T]:
         """A list with the validated value of a scalar, which may be None. After recording an error, an empty list."""
         try:
             return [check(scalar(node))]
@@ -78,10 +76,7 @@ class YamlReader:
             return []
 
 
-Reader = TypeVar("Reader", bound=YamlReader)
-
-
-def read_with_diagnostics(text: str, read: Callable[[str], Reader]) -> Reader:
+def read_with_diagnostics[Reader: YamlReader](text: str, read: Callable[[str], Reader]) -> Reader:
     """Read the text. If it has errors, read it again with normalised whitespace, because users cannot see a no-break
     space. If it still has errors and is a file of another VPN, replace them by one error that says so."""
     reader = read(text)

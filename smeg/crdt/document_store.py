@@ -17,7 +17,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from immutables import Map
 from msgspec import Struct, field
@@ -61,8 +60,6 @@ ANNEX_BYTES_BURST = ANNEXES_BURST * MAX_DOCUMENT
 MAX_AUTHORS = 1024  # Authors whose rates are tracked.
 RETRYABLE = frozenset({"missing-documents", "no-credential", "unknown-node"})
 """The error codes of documents that may be accepted once other documents have arrived."""
-S = TypeVar("S", bound=Record | Remove | Annex)
-"""A *statement*: any document other than a certificate."""
 
 
 class _Batch(Struct):
@@ -213,7 +210,9 @@ class DocumentStore:
                     batch.certificates[parsed.document.hash] = parsed
         return batch
 
-    def _try_statement(self, accept: Callable[[S, _Batch], None], statement: S, batch: _Batch) -> None:
+    def _try_statement[S: Record | Remove | Annex](
+        self, accept: Callable[[S, _Batch], None], statement: S, batch: _Batch
+    ) -> None:
         """Call `accept`. If it refuses the statement, note in `batch` what can be done about that."""
         try:
             accept(statement, batch)

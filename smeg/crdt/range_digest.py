@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from hashlib import blake2b
-from typing import TypeVar
 
 from smeg.documents.keys import KEY_BYTES, NodeKey
 
@@ -27,7 +26,6 @@ MAX_DEPTH = 2 * KEY_BYTES
 """Hexadecimal digits of a whole key."""
 EMPTY = bytes(DIGEST_BYTES)
 """The digest of a range without keys."""
-V = TypeVar("V")
 
 
 class RangeDigest:
@@ -105,7 +103,7 @@ def _build(digests: Mapping[NodeKey, bytes], depth: int) -> RangeDigest:
     return RangeDigest(subtrees=tuple(_build(by_digit[digit], depth + 1) for digit in range(FAN_OUT)))
 
 
-def _group_by_digit(values: Mapping[NodeKey, V], depth: int) -> defaultdict[int, dict[NodeKey, V]]:
+def _group_by_digit[V](values: Mapping[NodeKey, V], depth: int) -> defaultdict[int, dict[NodeKey, V]]:
     groups: defaultdict[int, dict[NodeKey, V]] = defaultdict(dict)
     for key, value in values.items():
         digit = int(key.hex()[depth], 16)

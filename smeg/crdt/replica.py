@@ -32,7 +32,6 @@ from collections.abc import Callable, Iterator, Mapping
 from enum import Enum
 from hashlib import blake2b
 from math import inf
-from typing import TypeVar
 
 from immutables import Map
 
@@ -43,8 +42,6 @@ from smeg.documents.records import MAX_COUNTER_STEP, Record
 from smeg.documents.removes import AdminChange, AdminDocument, Leave, NodeEviction, Remove, read_as_eviction
 from smeg.errors import RemoteError
 from smeg.model.membership.annex_table import AnnexTable
-
-V = TypeVar("V")
 
 
 class Outcome(Enum):
@@ -305,5 +302,5 @@ def _compare(offered: Record | Annex, stored: Record | Annex) -> Outcome:
     return Outcome.NEWER if offered.counter > stored.counter else Outcome.OLDER
 
 
-def _set_or_delete(by_node: Map[NodeKey, V], node: NodeKey, value: V | None) -> Map[NodeKey, V]:
+def _set_or_delete[V](by_node: Map[NodeKey, V], node: NodeKey, value: V | None) -> Map[NodeKey, V]:
     return by_node.delete(node) if value is None else by_node.set(node, value)

@@ -35,7 +35,7 @@ def parse_standard_query(raw: bytes) -> dns.message.Message | None:
         return None
     try:
         query = dns.message.from_wire(raw)
-    except (dns.exception.DNSException, ValueError):
+    except dns.exception.DNSException, ValueError:
         return None
     return query if len(query.question) == 1 else None
 

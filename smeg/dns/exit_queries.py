@@ -104,7 +104,7 @@ def query_for_original_server(raw: bytes) -> dns.message.Message | None:
     try:
         query = dns.message.from_wire(raw, question_only=True)
         (question,) = query.question
-    except (dns.exception.DNSException, ValueError):
+    except dns.exception.DNSException, ValueError:
         return None
     if query.flags & dns.flags.QR or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
         return None
@@ -133,7 +133,7 @@ def read_query(
     try:
         query = dns.message.from_wire(raw)
         (question,) = query.question
-    except (dns.exception.DNSException, ValueError):
+    except dns.exception.DNSException, ValueError:
         return raw[:2] + error_header(flags, dns.rcode.FORMERR)[2:]
 
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
@@ -178,7 +178,7 @@ def _leaks_hidden_mesh(query: dns.message.Message, answer: bytes, hidden: Hidden
     try:
         # A truncated answer may end in the middle of a record. The records that can be read still count.
         rrsets = dns.message.from_wire(answer, continue_on_error=True).answer
-    except (dns.exception.DNSException, ValueError):
+    except dns.exception.DNSException, ValueError:
         return False
 
     # The type of a record does not say what it contains: in another class than IN, an A record has no IP address.

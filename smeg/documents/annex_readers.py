@@ -12,23 +12,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import lru_cache
-from typing import TypeVar
 
 import msgspec
 
 from smeg.errors import RemoteError
 from smeg.util.untrusted_json import parse_json
 
-Content = TypeVar("Content")
-"""The declared type of a body in JSON."""
-Result = TypeVar("Result")
-Default = TypeVar("Default")
-
 READERS: dict[str, Callable[[bytes], object]] = {}
 """The readers of all imported modules, by label or label prefix."""
 
 
-def reads_bytes(
+def reads_bytes[Result, Default](
     label: str, otherwise: Default, cached: int = 256
 ) -> Callable[[Callable[[bytes], Result]], Callable[[bytes], Result | Default]]:
     """Decorate a function that parses a body, and may raise `ValueError` or `RemoteError`. The reader returns
@@ -39,7 +33,7 @@ def reads_bytes(
         def reader(body: bytes) -> Result | Default:
             try:
                 return read(body) if body else otherwise
-            except (ValueError, msgspec.ValidationError, RemoteError):
+            except ValueError, msgspec.ValidationError, RemoteError:
                 return otherwise
 
         READERS[label] = reader
@@ -48,7 +42,7 @@ def reads_bytes(
     return declare
 
 
-def reads_json(
+def reads_json[Result, Content, Default](
     label: str, content: type[Content], otherwise: Default, cached: int = 256
 ) -> Callable[[Callable[[Content], Result]], Callable[[bytes], Result | Default]]:
     """Like `reads_bytes`, for JSON. The function gets the body converted to `content`, without unknown fields."""

@@ -251,7 +251,7 @@ def _read_proof(fields: Fields) -> bytes:
     try:
         pieces = fields.texts("proof", max_items=PROOF_BYTES // KEY_BYTES, max_bytes=2 * KEY_BYTES)
         return b"".join(map(from_base64, pieces))
-    except (RemoteError, ValueError):
+    except RemoteError, ValueError:
         return b""
 
 

@@ -16,7 +16,7 @@ from typing import Any, cast
 
 import zmq
 
-from smeg.commands.declaration import Call, R
+from smeg.commands.declaration import Call, Fields
 from smeg.commands.protocol import MAX_REPLY, Command, decode_reply, encode_request
 from smeg.edges.control_socket.control_group import SOCKET_MODE
 from smeg.edges.system.down_marker import SOCKET, down_error, is_down
@@ -83,7 +83,7 @@ def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float)
     return reply
 
 
-def send(path: Path, request: Call[R], timeout: float) -> R:
+def send[R: Fields](path: Path, request: Call[R], timeout: float) -> R:
     """A typed `call`, for a command declared in `smeg/commands`."""
     reply = cast("R", call(path, request.name, request.arguments, timeout))
     request.complete(reply)  # Fills in the fields that the daemon omits.
@@ -133,7 +133,7 @@ def _check_listening(path: Path) -> None:
         return
     except PermissionError:
         raise _no_permission_error(path) from None
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         raise _not_running_error(path, "does not exist") from None
     except ConnectionRefusedError:
         raise _not_running_error(path, "exists, but no process listens there") from None

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 SHORT_ID = 12
 """Characters of a mesh id that `smeg-cli list-meshes` shows. They are enough to name the mesh."""
-T = TypeVar("T")
 
 
-def entry_for_mesh(settings: Mapping[str, T], mesh: str, name: str) -> T | None:
+def entry_for_mesh[T](settings: Mapping[str, T], mesh: str, name: str) -> T | None:
     """The entry under the id `mesh`, else under `name`, else under the longest prefix of the id."""
     if not settings:
         return None

@@ -7,25 +7,22 @@ Actors get complete snapshots, and may miss some. So a receiver keeps the snapsh
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from typing import Generic, Self, TypeVar
+from typing import Self
 
 from immutables import Map
 from msgspec import Struct
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 KEPT_STEPS = 32
 """The length of the change log."""
 
 
-class _LogEntry(Struct, Generic[K], frozen=True, eq=False):
+class _LogEntry[K](Struct, frozen=True, eq=False):
     """One change, compared by identity. Two maps whose logs share an entry have a common ancestor."""
 
     keys: tuple[K, ...]
 
 
-class TrackedMap(Mapping[K, V]):
+class TrackedMap[K, V](Mapping[K, V]):
     """An immutable map. The order of the keys differs from process to process. No value may be None."""
 
     def __init__(self, entries: Mapping[K, V] | None = None) -> None:
@@ -91,7 +88,7 @@ class TrackedMap(Mapping[K, V]):
         return f"TrackedMap({dict(self.table)!r})"
 
 
-def changed_keys(before: Mapping[K, V], after: Mapping[K, V]) -> set[K]:
+def changed_keys[K, V](before: Mapping[K, V], after: Mapping[K, V]) -> set[K]:
     """The keys that only one of the maps has, or whose values differ."""
     if before is after:
         return set()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec import Struct
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
@@ -45,7 +45,6 @@ grace: 1h     # how long it lasts after the provider or this file has refused a 
 peers: []
 """
 _MAX_TEXT = 1024 * 1024
-_T = TypeVar("_T")
 
 
 class Policy(Struct, frozen=True):
@@ -280,8 +279,8 @@ class _Reader(YamlReader):
             items = [node]
         return tuple(value for item in items for value in self._scalar(item, path, expected, parse))
 
-    def _scalar(self, node: Node, path: str, expected: str, parse: Callable[[str], _T]) -> list[_T]:
-        def check(text: str | None) -> _T:
+    def _scalar[T](self, node: Node, path: str, expected: str, parse: Callable[[str], T]) -> list[T]:
+        def check(text: str | None) -> T:
             if not text or not text.strip():
                 raise ValueError("is empty")
             return parse(text.strip())

@@ -7,7 +7,7 @@ import secrets
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from threading import Lock
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from smeg.errors import LocalError
 from smeg.sso.provider import Attempt
@@ -19,20 +19,19 @@ MAX_PER_HOLDER = 32
 _CODE_ATTEMPTS = 5
 _CODE_LENGTH = 8
 _CODE_LETTERS = "BCDFGHJKLMNPQRSTVWXZ"  # As in RFC 8628, 6.1.
-_T = TypeVar("_T")
 
 
-class Expiring(Generic[_T]):
+class Expiring[T]:
     """Values under random keys, for `LIFETIME`. A *holder*, on whose behalf a value is added, loses its own oldest one
     if it has too many."""
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._entries: dict[str, tuple[float, object, _T]] = {}
+        self._entries: dict[str, tuple[float, object, T]] = {}
         """By key, the oldest first: the time of expiry, the holder and the value."""
         self._lock = Lock()
 
-    def add(self, holder: object, value: _T) -> str:
+    def add(self, holder: object, value: T) -> str:
         key = secrets.token_urlsafe()
         with self._lock:
             own = [old for old, (_, other, _) in self._entries.items() if other == holder]
@@ -44,7 +43,7 @@ class Expiring(Generic[_T]):
             self._entries[key] = self._clock() + LIFETIME, holder, value
         return key
 
-    def get(self, key: str, remove: bool = False) -> _T | None:
+    def get(self, key: str, remove: bool = False) -> T | None:
         with self._lock:
             entry = self._entries.pop(key, None) if remove else self._entries.get(key)
         if entry is None:
@@ -52,7 +51,7 @@ class Expiring(Generic[_T]):
         expires, _, value = entry
         return value if expires > self._clock() else None
 
-    def values(self) -> list[_T]:
+    def values(self) -> list[T]:
         with self._lock:
             now = self._clock()
             return [value for expires, _, value in self._entries.values() if expires > now]

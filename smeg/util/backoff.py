@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Hashable
 from math import inf
 from random import Random
-from typing import Generic, TypeVar
 
 FIRST_WAIT = 0.5
 LONGEST_WAIT = 30.0
 RESET_AFTER = 60.0
 _MAX_EXPONENT = 64
 """Every wait has reached its limit by then, and a float cannot overflow."""
-Key = TypeVar("Key", bound=Hashable)
 
 
 def exponential_wait(first: float, longest: float, earlier_failures: int, factor: float = 2.0) -> float:
@@ -59,7 +57,7 @@ class Backoff:
         self._failures_in_a_row = 0
 
 
-class Backoffs(Generic[Key]):
+class Backoffs[Key: Hashable]:
     """An exponential backoff for each key, such as a member. Only `reset` shortens its waits again."""
 
     def __init__(self, first: float, longest: float) -> None:

@@ -6,11 +6,10 @@ from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import lru_cache
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses, ip_network
-from typing import Any, TypeVar
+from typing import Any
 
 CACHE_SIZE = 1 << 14
 Network = IPv4Network | IPv6Network
-_AnyNetwork = TypeVar("_AnyNetwork", bound=Network)
 ALL_MESHES = "fd00::/8"
 """Contains the prefix of every mesh, including those that are bridged later."""
 
@@ -68,7 +67,7 @@ def is_within(network: Network, others: Iterable[Network]) -> bool:
     return any(network[0] in other and network[-1] in other for other in others)
 
 
-def not_within(networks: Iterable[_AnyNetwork], others: Collection[Network]) -> list[_AnyNetwork]:
+def not_within[AnyNetwork: Network](networks: Iterable[AnyNetwork], others: Collection[Network]) -> list[AnyNetwork]:
     """The networks that none of the `others` contains. Unlike `is_within`, it is fast for thousands of them."""
     exact = frozenset(others)
     lengths = {each.prefixlen for each in exact}

@@ -37,7 +37,7 @@ def unseal(key: bytes, body: bytes) -> bytes:
     decompressor = zlib.decompressobj()
     try:
         payload = decompressor.decompress(SecretBox(key).decrypt(body.removeprefix(MARK)), MAX_PAYLOAD)
-    except (CryptoError, zlib.error):
+    except CryptoError, zlib.error:
         raise RemoteError("malformed", "the sealed message cannot be opened") from None
     if not decompressor.eof:
         raise RemoteError("malformed", "the sealed payload is too large, or cut off")

@@ -9,8 +9,7 @@ import pytest
 
 from smeg.cli.monitoring.member_reports import path_of_member, status_of_all, status_of_member
 from smeg.cli.settings import CliSettings
-from smeg.client.member_reports import REASONS
-from smeg.client.member_reports import MemberReports
+from smeg.client.member_reports import REASONS, MemberReports
 from smeg.errors import LocalError, SmegError
 from smeg.paths.choice import Reason
 

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeVar
 
 from actors.membership.core import Membership
 from scenarios.simulated.simulation import Host, World
 
-A = TypeVar("A")
 HB = 1.0
 
 
@@ -32,7 +30,7 @@ def all_see(hosts: Iterable[Host], state: str, whom: Iterable[Host]) -> bool:
     )
 
 
-def core(host: Host, name: str, kind: type[A]) -> A:
+def core[A](host: Host, name: str, kind: type[A]) -> A:
     """The core of an actor on this host, so that a test can inspect it."""
     for actor in host.runtime.actors:
         if actor.name.startswith(name):

@@ -134,7 +134,7 @@ def on_small_disk(check: Callable[[Path], None], folder: Path) -> None:
     apart = ["unshare", "--mount", *([] if os.geteuid() == 0 else ["--map-root-user"])]
     try:
         subprocess.run([*apart, "true"], check=True, capture_output=True)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         pytest.skip("no mount namespace may be made here")
     mount = 'mount -t tmpfs -o size=400k,mode=700 none "$0" && exec "$@"'
     call_in_child(check, folder, wrapper=[*apart, "sh", "-c", mount, str(folder)])

@@ -135,7 +135,7 @@ def test_small_frames_count_towards_a_batch(outside: Outside, server: Node) -> N
     (connection,) = server.transport._listener.connections._open.values()
     counts = [0]
     assert until(lambda: counts.append(connection.session.frames_read) or counts[-1] == 1403, server)
-    assert max(map(int.__sub__, counts[1:], counts)) < 3 * PATIENT.batch + 8192 // 42
+    assert max(map(int.__sub__, counts[1:], counts, strict=False)) < 3 * PATIENT.batch + 8192 // 42
 
 
 def test_one_key_cannot_take_all_connections(outside: Outside) -> None:

@@ -92,7 +92,7 @@ class PathMessages(_FromMember):
         try:
             kind, number, endpoints, body = unpack(data)[1]
             fields = path_messages.Kind(kind), liar.key, victim.key, int.from_bytes(number[:8]), (endpoints.decode(),)
-        except (RemoteError, ValueError):
+        except RemoteError, ValueError:
             return False
         payload = path_messages.write(self.mesh.mesh, path_messages.PathMessage(*fields, body=body), liar.identity)
         with suppress(RemoteError):

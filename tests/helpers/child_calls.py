@@ -12,16 +12,15 @@ import subprocess
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from scenarios.real.hosts import Host
 
-T = TypeVar("T")
 ROOT = Path(__file__).parents[2]
 
 
-def call_on(
+def call_on[T](
     host: Host,
     function: Callable[..., T],
     *arguments: object,
@@ -33,7 +32,7 @@ def call_on(
     return _result(host.run([*wrapper, *_command(function, arguments)], env=env, timeout=timeout, check=False))
 
 
-def call_in_child(
+def call_in_child[T](
     function: Callable[..., T], *arguments: object, wrapper: Sequence[str] = (), timeout: float = 60.0
 ) -> T:
     """Like `call_on`, but in a child of the test's own process."""

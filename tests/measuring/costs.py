@@ -16,7 +16,6 @@ from contextlib import ExitStack
 from functools import partial
 from itertools import chain, pairwise
 from statistics import mean, median
-from typing import TypeVar
 
 from scenarios.real.hosts import Host, World
 from tests.measuring import beside
@@ -34,8 +33,6 @@ GRACE_SECONDS = 11.0
 """After this time a new member is watched like any other."""
 ANSWER = re.compile(r"^\[([\d.]+)\] .* ttl=", re.MULTILINE)
 """A line of `ping -D`, with the time at which the answer came."""
-
-Result = TypeVar("Result")
 
 
 class Mesh:
@@ -134,7 +131,7 @@ def _joins_and_failures(meshes: Sequence[Mesh]) -> Iterator[tuple[str, str]]:
         yield figure, compared(today, before, "{:.2f} s")
 
 
-def _in_turn(meshes: Sequence[Mesh], trial: Callable[[Mesh], Result]) -> list[list[Result]]:
+def _in_turn[Result](meshes: Sequence[Mesh], trial: Callable[[Mesh], Result]) -> list[list[Result]]:
     """The results of `TRIALS` trials for each mesh."""
     results: list[list[Result]] = [[] for _ in meshes]
     for _ in range(TRIALS):

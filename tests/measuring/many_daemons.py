@@ -16,7 +16,6 @@ from math import inf
 from pathlib import Path
 from random import Random
 from subprocess import TimeoutExpired
-from typing import TypeVar
 
 from scenarios.real.hosts import World
 from smeg.errors import LocalError
@@ -49,12 +48,11 @@ PEER_NICE = -10
 """Gives a process nine times the usual CPU share. Real peers have CPUs of their own."""
 WITH_PRIORITY = ["sh", "-c", 'echo "$0" >/proc/self/autogroup; exec nice -n "$0" "$@"', str(PEER_NICE)]
 """A launcher. If the kernel has autogroups, only the nice value of the session counts."""
-T = TypeVar("T")
 
 Figures = Iterator[tuple[str, str]]
 
 
-def _each(work: Callable[[Node], T], nodes: Iterable[Node], at_once: int) -> list[T]:
+def _each[T](work: Callable[[Node], T], nodes: Iterable[Node], at_once: int) -> list[T]:
     with ThreadPoolExecutor(at_once) as pool:
         return list(pool.map(work, nodes))
 

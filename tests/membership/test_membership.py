@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from random import Random
-from typing import TypeVar
 
 import pytest
 
@@ -25,8 +24,6 @@ from smeg.util.core import Message
 from smeg.wire.payloads import PayloadKind, pack, unpack
 from tests.helpers.builders import VERIFIER, WALL, Node, grant
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, received, spread
-
-A = TypeVar("A")
 
 
 def test_of_many_records_of_one_author_in_a_window_only_the_newest_is_pushed_on() -> None:
@@ -164,7 +161,7 @@ def test_an_own_document_goes_to_the_neighbour_whose_news_it_is_sent_with() -> N
 # Annexes.
 
 
-def settled(made: Membership, kind: type[A]) -> list[A]:
+def settled[A](made: Membership, kind: type[A]) -> list[A]:
     return [message for message in made.settle(2.0) if isinstance(message, kind)]
 
 

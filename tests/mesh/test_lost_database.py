@@ -21,7 +21,7 @@ def open_port(host: Member) -> int | None:
         return EVERYTHING
     try:
         return host.open_port()
-    except (IndexError, StopIteration):
+    except IndexError, StopIteration:
         return NOTHING
 
 

@@ -59,7 +59,7 @@ class Bench:
         try:
             self.sites(condition, is_complete=(condition, traffic) not in IN_CI)
             self._check(traffic)
-        except (Exception, pytest.fail.Exception):
+        except Exception, pytest.fail.Exception:
             self.close()
             raise
 

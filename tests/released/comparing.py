@@ -39,5 +39,5 @@ def holds(today: Any, before: Any) -> bool:
     if isinstance(before, dict):
         return isinstance(today, dict) and all(name in today and holds(today[name], before[name]) for name in before)
     if isinstance(before, list):
-        return len(today) == len(before) and all(map(holds, today, before))
+        return len(today) == len(before) and all(map(holds, today, before, strict=True))
     return bool(today == before)

@@ -102,7 +102,7 @@ def _seconds_until(date: str) -> float:
     try:
         parts = parsedate_tz(date)
         return max(mktime_tz(parts) - time.time(), 0.0) if parts else 0.0
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0.0
 
 

@@ -50,7 +50,7 @@ def connect_to_webhook(endpoint: Endpoint, route: Route) -> socket.socket:
     was_blocking = is_kill_switch_blocking()
     try:
         return _connect_by_present_routes(endpoint, route)
-    except (OSError, LocalError):
+    except OSError, LocalError:
         if was_blocking or not is_kill_switch_blocking():
             raise
     # An exit node's failure starts this attempt a moment before it removes the routes to that node.

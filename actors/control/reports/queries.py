@@ -24,7 +24,7 @@ from actors.control.reports.status_cache import StatusCache
 from smeg.acl.entities import as_network
 from smeg.acl.lockout import Incoming
 from smeg.commands import connections, devices, exits, members, meshes, names, node, owners, routes, rules, shares
-from smeg.commands.declaration import A, Command, R
+from smeg.commands.declaration import Command, Fields
 from smeg.commands.details import SHOW, Details, ShowRequest
 from smeg.commands.member_report import MEMBER_REPORT, Report, ReportRequest
 from smeg.commands.values import InAnyMesh, InMesh, NoArguments
@@ -42,12 +42,14 @@ class Query(Struct, frozen=True):
     """Unix time."""
 
 
-QueryHandler = Callable[[Query, A], R]
+type QueryHandler[A: Fields, R: Fields] = Callable[[Query, A], R]
 QUERIES: dict[Command[Any, Any], QueryHandler[Any, Any]] = {}
 PRECHECKS: dict[Command[Any, Any], Callable[[Query, Any], None]] = {}
 
 
-def handles(command: Command[A, R]) -> Callable[[QueryHandler[A, R]], QueryHandler[A, R]]:
+def handles[A: Fields, R: Fields](
+    command: Command[A, R],
+) -> Callable[[QueryHandler[A, R]], QueryHandler[A, R]]:
     """Register the handler of a command. It gets the validated arguments."""
 
     def register(function: QueryHandler[A, R]) -> QueryHandler[A, R]:
@@ -57,7 +59,9 @@ def handles(command: Command[A, R]) -> Callable[[QueryHandler[A, R]], QueryHandl
     return register
 
 
-def precheck(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]], Callable[[Query, A], None]]:
+def precheck[A: Fields](
+    command: Command[A, Any],
+) -> Callable[[Callable[[Query, A], None]], Callable[[Query, A], None]]:
     """Register a check that may refuse a command before it goes to its actor. Only the cache knows all meshes."""
 
     def register(function: Callable[[Query, A], None]) -> Callable[[Query, A], None]:

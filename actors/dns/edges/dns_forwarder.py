@@ -340,6 +340,6 @@ def _matching_rcode(query: Message, response: bytes) -> dns.rcode.Rcode | None:
     """None if `response` is malformed or is for another question. The id is not checked."""
     try:
         parsed = from_wire(query.id.to_bytes(2) + response[2:], question_only=True)
-    except (dns.exception.DNSException, ValueError):
+    except dns.exception.DNSException, ValueError:
         return None
     return parsed.rcode() if query.is_response(parsed) else None

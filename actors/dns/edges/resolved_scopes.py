@@ -11,7 +11,6 @@ from __future__ import annotations
 import socket
 from collections.abc import Collection, Iterable
 from ipaddress import ip_address
-from typing import TypeVar
 
 import msgspec
 from msgspec import Struct
@@ -82,7 +81,6 @@ class _Property(Struct):
     data: object
 
 
-_Properties = TypeVar("_Properties", _Manager, _Link, _Delegate)
 _INTERFACES = {_Manager: "Manager", _Link: "Link", _Delegate: "DnsDelegate"}
 
 
@@ -211,7 +209,7 @@ def _read_links(indexes: Iterable[int]) -> dict[int, _Link]:
     return links
 
 
-def _read_properties(kind: type[_Properties], path: str) -> _Properties:
+def _read_properties[Properties: (_Manager, _Link, _Delegate)](kind: type[Properties], path: str) -> Properties:
     names: list[str] = [each.encode_name for each in msgspec.structs.fields(kind)]
     interface = f"{_SERVICE}.{_INTERFACES[kind]}"
     result = run(["busctl", "--json=short", "get-property", _SERVICE, path, interface, *names])

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Hashable
-from typing import Generic, TypeVar
-
-T = TypeVar("T", bound=Hashable)
 
 
-class HandshakeQueue(Generic[T]):
+class HandshakeQueue[T: Hashable]:
     def __init__(self) -> None:
         self._by_source: OrderedDict[str, dict[T, None]] = OrderedDict()
 

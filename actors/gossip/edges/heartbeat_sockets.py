@@ -21,7 +21,7 @@ from msgspec import Struct
 from actors.gossip.edges.heartbeat_format import MAX_DATAGRAM_BYTES
 from actors.gossip.edges.listener import ALL_ADDRESSES
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.system.sockets import IP_PKTINFO, set_receive_buffer, set_send_buffer, underlay_socket
+from smeg.edges.system.sockets import set_receive_buffer, set_send_buffer, underlay_socket
 
 DATAGRAMS_PER_SECOND = 4096
 RECEIVE_BUFFER = DATAGRAMS_PER_SECOND * 1024
@@ -192,7 +192,7 @@ def _open_listening(address: str) -> socket.socket:
     if sock.family is socket.AF_INET6:
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
     else:
-        sock.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
+        sock.setsockopt(socket.IPPROTO_IP, socket.IP_PKTINFO, 1)
     return sock
 
 

@@ -114,7 +114,7 @@ class NeighbourProbes:
                     answers.add(read(sock))
                 except BlockingIOError:
                     break
-                except (OSError, struct.error):
+                except OSError, struct.error:
                     continue  # The packet is too short, or its interface is gone.
         return answers
 

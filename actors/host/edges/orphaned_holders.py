@@ -64,7 +64,7 @@ def _is_orphan(pid: int) -> bool:
     try:
         command = Path(f"/proc/{pid}/cmdline").read_bytes()
         status = Path(f"/proc/{pid}/status").read_bytes()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
     _, is_holder, arguments = command.partition(os.fsencode(f"/{Path(table_holder.__file__).name}\0"))
     if not is_holder:

@@ -8,7 +8,6 @@ of devices. A request is `remote` if an admin has sent it from another node.
 
 from __future__ import annotations
 
-from typing import TypeVar
 from unicodedata import normalize
 
 from actors.mesh.changes import Change
@@ -49,7 +48,6 @@ from smeg.util.dns_labels import label_or_text
 from smeg.util.replacing import replace
 
 _PEERS_SHOWN = 8
-_R = TypeVar("_R", AddedDevice, DeletedDevice, SwitchedDevice)
 _AFTER_RESTORE = (
     "no member has answered since this peer was restored, so the backup's devices now replace any newer list: check "
     "`smeg-cli device list` for devices that were added, changed or removed after the backup"
@@ -330,7 +328,9 @@ class DeviceCommands:
         peers = sorted(member.record.name for member in directory.members.values() if member.role is Role.PEER)
         return f"run this on a peer: {', '.join(peers[:_PEERS_SHOWN]) or 'the mesh has none at the moment'}"
 
-    def _save_devices(self, devices: tuple[Device, ...], response: _R, event: DeviceEvent) -> Change[_R]:
+    def _save_devices[R: (AddedDevice, DeletedDevice, SwitchedDevice)](
+        self, devices: tuple[Device, ...], response: R, event: DeviceEvent
+    ) -> Change[R]:
         """The response waits for the annexes, because all lists of devices are read from them."""
         files = self._committer.stored
         has_changed = devices != files.devices

@@ -16,7 +16,7 @@ from collections.abc import Callable, Generator
 from contextlib import suppress
 from functools import cache
 from math import inf
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit, urlunsplit
 
 from actors.prober.service_monitor import CHECK_TIMEOUT, NO_ADDRESS
@@ -36,8 +36,7 @@ LOOPBACK_SECONDS = 0.15
 _LOOPBACK = "127.0.0.1"
 _REQUEST_TARGET = re.compile(r"/[!-~]{0,2047}")
 _HTTP_PORT = 80
-_Result = TypeVar("_Result")
-_Steps = Generator[None, None, _Result]
+type _Steps[Result] = Generator[None, None, Result]
 
 
 class ServiceProbe:
@@ -183,7 +182,7 @@ def _until_connected(sock: socket.socket, deadline: float) -> _Steps[None]:
         raise OSError(code, os.strerror(code))
 
 
-def _when_ready(operation: Callable[[], _Result]) -> _Steps[_Result]:
+def _when_ready[Result](operation: Callable[[], Result]) -> _Steps[Result]:
     import ssl  # Not at the top: it costs memory, and most daemons provide no service.
 
     while True:

@@ -52,7 +52,7 @@ class Listeners:
             for _ in range(_MAX_PER_TURN):
                 try:
                     client, _address = listening.accept()
-                except (BlockingIOError, ConnectionError):
+                except BlockingIOError, ConnectionError:
                     break
 
                 admits_all = ANY_USER in self._uids

@@ -54,7 +54,7 @@ class Exchange:
         upload.start()
         try:
             has_switched = self._download()
-        except (OSError, h11.ProtocolError):
+        except OSError, h11.ProtocolError:
             reset_at_close(self._client)
             for each, how in ((self._client, socket.SHUT_RD), (self._server, socket.SHUT_RDWR)):
                 with suppress(OSError):  # This wakes the upload, and sends the client no FIN.

@@ -65,5 +65,5 @@ def read(body: bytes) -> Step:
         raise RemoteError("malformed", "this message about a test handshake is too large")
     try:
         return _DECODER.decode(body)
-    except (DecodeError, UnicodeDecodeError):
+    except DecodeError, UnicodeDecodeError:
         raise RemoteError("malformed", "this message about a test handshake cannot be read") from None

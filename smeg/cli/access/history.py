@@ -108,7 +108,7 @@ def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:
             raise ValueError
         mesh_id = str(content["mesh"])
         documents = [from_base64(text) for text in content["documents"]]
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         hint = "give one from `smeg-cli history --export FILE`"
         raise LocalError("bad-history", f"{source} is not the history of a mesh", hint) from None
     if mesh is not None and not mesh_id.startswith(mesh):

@@ -254,7 +254,7 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
         arguments: ApplyRulesRequest = {"mesh": mesh, "text": text, "version": version, "strict": True, "trial": trial}
         try:
             status = _try_apply(settings, name, arguments, yes=False)
-        except (LocalError, click.Abort):
+        except LocalError, click.Abort:
             report("hint", f"your edits are saved in {name}")
             raise
         if status is not None:

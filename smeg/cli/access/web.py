@@ -6,7 +6,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote, urlsplit
 
 import click
@@ -28,7 +28,6 @@ from smeg.errors import LocalError
 from smeg.util.default_paths import default_folders
 from smeg.util.notation import first_few
 
-_F = TypeVar("_F", bound=Callable[..., Any])
 _TIMEOUT_SECONDS = 30.0
 _META_KEY = "smeg.web"
 """The key in click's `Context.meta` for `--port` and `--token-file`, which may come before or after a subcommand."""
@@ -39,7 +38,7 @@ def _store_option(context: click.Context, parameter: click.Parameter, value: obj
         context.meta.setdefault(_META_KEY, {})[parameter.name] = value
 
 
-def _api_options(command: _F) -> _F:
+def _api_options[F: Callable[..., Any]](command: F) -> F:
     port = click.option("--port", type=BoundedInt(1, 65535), expose_value=False, callback=_store_option,
                         help="The port of smeg-api, if you run smeg-api yourself.")  # fmt: skip
     token_file = click.option("--token-file", type=FILE, metavar="FILE", expose_value=False, callback=_store_option,

@@ -142,7 +142,7 @@ def _with_mesh_key(path: Path, text: str, mesh: MeshName, name: str, value: obje
     try:
         updated = with_mesh_key(text, entry, name, value)
         parse(updated, str(path), default_config())
-    except (ValueError, LocalError):
+    except ValueError, LocalError:
         hint = f"set `{name}: {value}` for {entry} under `meshes:` yourself, then run `smeg-cli reload`"
         raise LocalError("config-unwritable", f"cannot edit `meshes:` in {path} in its YAML style", hint) from None
     return updated

@@ -56,7 +56,7 @@ def caching_token_on_failure(invitation: str | Code, arguments: JoinMeshRequest)
             raise
         hint = f"{problem.hint}. Then run the same command again: on this machine the code works for an hour"
         raise LocalError(problem.code, problem.message, hint) from None
-    except (KeyboardInterrupt, click.Abort):
+    except KeyboardInterrupt, click.Abort:
         try_cache_token(invitation, arguments)
         raise
 

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from pathlib import Path
-from typing import TypedDict, TypeVar, Unpack
+from typing import TypedDict, Unpack
 
 import click
 import msgspec
@@ -44,9 +44,6 @@ from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.model.devices.device_list import NEVER
 from smeg.model.devices.files import SECOND_DNS_REASON
 from smeg.model.settings.owners import ordinary_tags
-
-_F = TypeVar("_F", bound=Callable[..., None])
-
 
 _FILE_OPTIONS = (
     output_option("Write a file for the apps of Windows and macOS, such as laptop.conf."),
@@ -93,7 +90,7 @@ class _FileValues(TypedDict):
     expires: int | None
 
 
-def _file_options(command: _F) -> _F:
+def _file_options[F: Callable[..., None]](command: F) -> F:
     for option in reversed(_FILE_OPTIONS):
         command = option(command)
     return command

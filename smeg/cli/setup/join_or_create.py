@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Literal, NamedTuple, NotRequired, TypeVar
+from typing import Any, Literal, NamedTuple, NotRequired
 
 from smeg.cli.membership import token_cache
 from smeg.cli.membership.join import report_clock_skew
@@ -39,7 +39,6 @@ DEFAULT_MESH = "home"
 _CONTACT_TIMEOUT_SECONDS = 10.0
 """How long a daemon that has just started may take to hear from a member."""
 _RETRY_INTERVAL_SECONDS = 1.0
-_T = TypeVar("_T")
 
 
 class MeshSetup(JoinedMesh):
@@ -100,7 +99,7 @@ def _request_or_joined_mesh(settings: CliSettings, invitation: str | Code) -> Jo
         raise
 
 
-def _retry(attempt: Callable[[], _T], transient_codes: Collection[str], deadline: float) -> _T:
+def _retry[T](attempt: Callable[[], T], transient_codes: Collection[str], deadline: float) -> T:
     """Call `attempt` until the deadline, as long as it fails with one of `transient_codes`. Raises the last error."""
     failure: LocalError | None = None
     for _ in poll_until(deadline, _RETRY_INTERVAL_SECONDS):

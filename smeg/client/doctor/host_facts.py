@@ -139,7 +139,7 @@ def _is_clock_synchronised() -> bool | None:
     """None if unknown. `modes`, the first field of struct timex, is 0, so adjtimex(2) changes nothing."""
     try:
         state = int(ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(1024)))
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         return None
     return None if state < 0 else state != _TIME_ERROR
 

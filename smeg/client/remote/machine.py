@@ -8,7 +8,6 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 from msgspec import Struct
@@ -52,7 +51,6 @@ _PROGRESS_SUFFIX = " ..."
 _MAX_CHECK_CHARACTERS = 16_000
 """Limits the untrusted output of a `check` script, whose values go into command arguments and messages."""
 _DECODE_ERRORS = (msgspec.DecodeError, RecursionError)
-_T = TypeVar("_T")
 
 
 class MachineInfo(Struct, frozen=True):
@@ -255,7 +253,7 @@ class RemoteMachine:
             raise _script_error("install-failed", "the installer has failed", output)
         self.refresh_info()
 
-    def cli(self, result_type: type[_T], *arguments: str, stdin: str = "", seconds: float = COMMAND_SECONDS) -> _T:
+    def cli[T](self, result_type: type[T], *arguments: str, stdin: str = "", seconds: float = COMMAND_SECONDS) -> T:
         """Run `smeg-cli --json`, and decode its output. An error of the command is raised with the same code."""
         output = self._run([self.info.cli, "--json", *arguments], stdin.encode(), seconds)
         with suppress(*_DECODE_ERRORS):  # Output that is no `_Failure` is decoded as a result below.

@@ -17,7 +17,7 @@ from pathlib import Path
 from threading import Lock
 from typing import Any, cast
 
-from smeg.commands.declaration import Call, R
+from smeg.commands.declaration import Call, Fields
 from smeg.commands.protocol import Command, decode_reply, decode_request, encode_reply, encode_request
 from smeg.edges import control as control_client
 from smeg.edges.underlay.pings import Echo, ping_once
@@ -34,7 +34,7 @@ class LocalNode:
         self._timeout = timeout
         self._sudo_prompt_lock = Lock()
 
-    def ask(self, call: Call[R], /) -> R:
+    def ask[R: Fields](self, call: Call[R], /) -> R:
         """Send a request to the daemon, and return its response. Raises `SmegError`."""
         response = cast("R", self._request(Command(call.name, call.arguments)))
         call.complete(response)

@@ -79,7 +79,7 @@ def _encode(saved: SavedAlerts) -> bytes:
 def _parse(data: bytes) -> SavedAlerts:
     try:
         contents = msgspec.json.decode(data, type=_Contents)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         raise ValueError("it does not have the settings of `notify`") from None
     added = _subscription(contents.webhook) if contents.webhook is not None else None
     services = frozenset(contents.reported_services)

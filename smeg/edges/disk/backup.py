@@ -111,7 +111,7 @@ def excepted_users_in(archive: bytes) -> tuple[int, ...]:
     """The ids of the users who bypass the exit node. Raises `LocalError` (`backup-damaged`)."""
     try:
         return parse_exit_override(dict(_files_in(archive))[EXIT.name]).exceptions.users
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return ()  # The daemon reports a damaged file.
 
 
@@ -236,7 +236,7 @@ def _mark_restored(folder: Path) -> list[_RestoredMesh]:
         try:
             documents = documents_mentioning(node, documents_by_mesh.get(stored.id, ()))
             record = load_persisted_state(replace(stored, documents=documents), node, Verifier()).record
-        except (ValueError, RemoteError):
+        except ValueError, RemoteError:
             continue
         # Of two machines with one identity, the later restore wins. So the time grows even if the clock is behind.
         restored_at = max(int(time.time()), stored.restored + 1)

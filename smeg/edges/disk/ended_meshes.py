@@ -45,6 +45,6 @@ def _parse(data: bytes) -> tuple[EndedMesh, ...]:
         for row in orjson.loads(data)["ended"]:
             problem = Problem(str(row["code"]), str(row["message"]), str(row["hint"]))
             meshes.append(EndedMesh(str(row["mesh"]), problem, int(row["at"])))
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         raise ValueError("it lacks a field, or one has the wrong type") from None
     return tuple(sorted(meshes, key=lambda ended: ended.at)[-MAX_ENDED_MESHES:])

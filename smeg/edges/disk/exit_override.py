@@ -35,7 +35,7 @@ def map_excepted_users(folder: Path, new_ids: Mapping[int, int]) -> None:
     a new id is dropped. Raises `LocalError`."""
     try:
         override = parse_exit_override((folder / EXIT.name).read_bytes())
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return  # The daemon reports a damaged file.
     if override.exceptions.users:
         users = sorted({new_ids[user] for user in override.exceptions.users if user in new_ids})

@@ -11,7 +11,6 @@ import re
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
-from typing import TypeVar
 
 from smeg.edges.disk.files import (
     PRIVATE_FILE,
@@ -30,18 +29,19 @@ from smeg.util.replacing import replace
 
 MAX_DAMAGED_COPIES = 5
 
-T = TypeVar("T")
-Parser = Callable[[bytes], T]
+type Parser[T] = Callable[[bytes], T]
 """Raises `ValueError` for damage, with a reason that contains no secret, and `LocalError` to refuse an intact file."""
 
 
-def load(folder: Path, file: StateFile, parse: Parser[T], is_expected: bool = False) -> tuple[T | None, Damage | None]:
+def load[T](
+    folder: Path, file: StateFile, parse: Parser[T], is_expected: bool = False
+) -> tuple[T | None, Damage | None]:
     """The value in a file, or else its damage. A missing file counts as damaged only if it `is_expected`, and a cache
     never does."""
     path = folder / file.name
     try:
         return parse(read_private(path) if file.format is Format.KEY else _read(path)), None
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         damage = _damage(path, file, Fault.MISSING, "is missing") if is_expected else None
     except OSError as error:
         damage = unreadable(path, file, error)

@@ -44,7 +44,7 @@ def wait_until_unlocked(folder: Path, seconds: float, clean_up_seconds: float = 
 def _read_pid(path: Path) -> str:
     try:
         return path.read_text().strip()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
 
 

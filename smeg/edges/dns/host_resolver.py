@@ -25,7 +25,7 @@ def addresses_of(name: str) -> tuple[IPv4Address | IPv6Address, ...] | None:
         found = socket.getaddrinfo(name.encode("ascii"), None, type=socket.SOCK_DGRAM)
     except socket.gaierror as error:
         return () if error.errno in _NO_SUCH_NAME else None
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return ()
     return tuple(ip_address(str(address[0]).partition("%")[0]) for *_, address in found)
 

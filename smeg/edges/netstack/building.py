@@ -66,7 +66,7 @@ def is_outdated(program: str) -> bool:
         done = subprocess.run(
             [program, "--source-hash"], stdin=subprocess.DEVNULL, capture_output=True, env={}, timeout=_ANSWER_SECONDS
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return False  # Its source is unknown. If it cannot run, starting it reports why.
     return done.stdout.strip() != _source_hash().encode()
 

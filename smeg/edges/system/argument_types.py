@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
 from smeg.util import notation
-
-_T = TypeVar("_T")
 
 
 class BoundedInt(click.types.IntParamType):
@@ -41,7 +39,7 @@ def seconds(text: str) -> float:
     return found
 
 
-def parse_argument(read: Callable[[str], _T], text: str) -> _T:
+def parse_argument[T](read: Callable[[str], T], text: str) -> T:
     try:
         return read(text)
     except ValueError as error:

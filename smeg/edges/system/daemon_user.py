@@ -14,7 +14,7 @@ import traceback
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from msgspec import DecodeError, msgpack
 
@@ -37,7 +37,6 @@ _CAPBSET_DROP = 24
 _SET_NO_NEW_PRIVS = 38
 _CAP_AMBIENT = 47
 _CAP_AMBIENT_RAISE = 2
-T = TypeVar("T")
 
 
 class User(NamedTuple):
@@ -134,7 +133,7 @@ def drop_privileges(user: User) -> None:
         check(prctl(_CAP_AMBIENT, _CAP_AMBIENT_RAISE, number))
 
 
-def as_owner(path: Path, work: Callable[[], T], result: type[T]) -> T:
+def as_owner[T](path: Path, work: Callable[[], T], result: type[T]) -> T:
     """Call `work`, as the daemon's user if the path belongs to that user: see `as_user`."""
     user = daemon_user()
     if user is not None and belongs_to_daemon(path):
@@ -142,7 +141,7 @@ def as_owner(path: Path, work: Callable[[], T], result: type[T]) -> T:
     return work()
 
 
-def as_user(user: User, work: Callable[[], T], result: type[T]) -> T:
+def as_user[T](user: User, work: Callable[[], T], result: type[T]) -> T:
     """If this process is root, do the work in a child that has become the user, and otherwise do the work here.
     `result` is the type that the work returns. Raises `LocalError`."""
     if os.geteuid() != 0 or user.uid == 0:

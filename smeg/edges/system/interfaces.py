@@ -12,7 +12,6 @@ import struct
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Interface, IPv6Network, ip_address, ip_network
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from msgspec import Struct
 
@@ -37,10 +36,8 @@ _SYS_CLASS_NET = Path("/sys/class/net")
 _TUNNEL_LINK_TYPES = {"65534", "768", "769", "776", "778", "823"}
 """ARPHRD_* of linux/if_arp.h: no header (WireGuard, tun), IPv4 or IPv6 in IP, and GRE."""
 
-Address = TypeVar("Address", IPv4Address, IPv6Address)
 
-
-class HostAddress(Struct, Generic[Address], frozen=True):
+class HostAddress[Address: (IPv4Address, IPv6Address)](Struct, frozen=True):
     interface: str
     address: Address
     temporary: bool = False

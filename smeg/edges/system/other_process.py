@@ -60,5 +60,5 @@ def _stat(folder: Path) -> list[str]:
     try:
         # The name of the program, in parentheses, may itself contain spaces and parentheses.
         return (folder / "stat").read_text(errors="replace").rpartition(")")[2].split()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return []

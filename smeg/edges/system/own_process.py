@@ -22,7 +22,7 @@ def own_resource_usage() -> ProcessUsage:
     used = resource.getrusage(resource.RUSAGE_SELF)
     try:
         pages = int(Path("/proc/self/statm").read_text().split()[1])
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         pages = 0
     return ProcessUsage(pages * resource.getpagesize(), used.ru_utime + used.ru_stime)
 

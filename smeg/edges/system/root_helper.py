@@ -13,7 +13,6 @@ from array import array
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing, suppress
 from math import inf
-from typing import ParamSpec, TypeVar
 
 from msgspec import Struct, convert, json
 
@@ -28,9 +27,6 @@ ANSWER_SECONDS = 30.0
 _POLL_SECONDS = 1.0
 _SOCKET_VARIABLE = "SMEGMESH_HELPER_SOCKET"
 _CLOSE_SECONDS = 3.0
-P = ParamSpec("P")
-T = TypeVar("T")
-U = TypeVar("U")
 
 _connection: socket.socket | None = None
 """Like the user id, this belongs to the whole process."""
@@ -48,7 +44,7 @@ def connect(connection: socket.socket) -> None:
     _connection = connection
 
 
-def here_or_in_helper(here: Callable[P, T], in_helper: Callable[P, U]) -> Callable[P, T | U]:
+def here_or_in_helper[**P, T, U](here: Callable[P, T], in_helper: Callable[P, U]) -> Callable[P, T | U]:
     """A function that calls `in_helper` if this process has a helper (`connect`), and otherwise `here`. The helper
     itself, and a daemon that stays root, have no helper."""
     return lambda *arguments, **named: (here if _connection is None else in_helper)(*arguments, **named)
@@ -133,7 +129,7 @@ class Call:
         self._polled_at = now
         return self._waited >= self._timeout or is_readable(self._socket, 0.0)
 
-    def answer(self, result: type[T]) -> T:
+    def answer[T](self, result: type[T]) -> T:
         """Wait for the response. Re-raises the helper's `LocalError` or `OSError`; raises `LocalError` on a timeout."""
         while not self.poll(time.monotonic()):
             is_readable(self._socket, min(_POLL_SECONDS, self._timeout - self._waited))
@@ -167,7 +163,7 @@ class Call:
                 is_readable(self._socket, _CLOSE_SECONDS)
 
 
-def ask(request: Request, result: type[T], work_seconds: float = 0.0) -> T:
+def ask[T](request: Request, result: type[T], work_seconds: float = 0.0) -> T:
     """Make a `Call`, and wait for its response. Raises `LocalError` and `OSError`."""
     with closing(Call(request, work_seconds)) as call:
         return call.answer(result)

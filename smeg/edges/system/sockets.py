@@ -23,8 +23,6 @@ RETURN_LENGTH = 0x06
 
 Instruction = tuple[int, int, int, int]
 """The operation, the instructions to skip if a comparison is true and if it is false, and the operand."""
-IP_PKTINFO = 8
-"""From linux/in.h. Python has this name only from version 3.12 on."""
 _SO_ATTACH_FILTER = 26
 _SO_SNDBUFFORCE = 32
 _SO_RCVBUFFORCE = 33

@@ -155,5 +155,5 @@ def source_address(endpoint: Endpoint, local: str = "") -> IPv4Address | IPv6Add
             scoped_source = probe.getsockname()[0]
             source, _, _zone = scoped_source.partition("%")
             return ip_address(source)
-    except (OSError, ValueError, OverflowError):
+    except OSError, ValueError, OverflowError:
         return None

@@ -3,13 +3,11 @@
 import time
 from collections.abc import Callable, Hashable
 from functools import lru_cache
-from typing import TypeVar
 
 MAX_ENTRIES = 1024
-R = TypeVar("R")
 
 
-def cached_for_a_second(function: Callable[..., R], clock: Callable[[], float] = time.monotonic) -> Callable[..., R]:
+def cached_for_a_second[R](function: Callable[..., R], clock: Callable[[], float] = time.monotonic) -> Callable[..., R]:
     """Each second gets a new LRU cache, which replaces the last one. So expired results take no memory."""
 
     @lru_cache(maxsize=1)

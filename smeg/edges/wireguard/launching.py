@@ -94,7 +94,7 @@ def rerun_for_error(program: str, name: str) -> str:
                 output, _ = process.communicate(timeout=ERROR_OUTPUT_SECONDS)
             finally:
                 process.kill()
-    except (LocalError, subprocess.TimeoutExpired):
+    except LocalError, subprocess.TimeoutExpired:
         return ""
     lines = [line.strip() for line in output.decode(errors="replace").splitlines()]
     return "; ".join([line for line in lines if line and line[0] not in "┌│└"][-3:])

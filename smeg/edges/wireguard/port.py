@@ -30,7 +30,7 @@ from smeg.edges.system.datagram_batches import (
 )
 from smeg.edges.system.interfaces import MESH_PREFIX, is_internal
 from smeg.edges.system.shortages import suppress_unless_shortage
-from smeg.edges.system.sockets import IP_PKTINFO, JUMP_IF_EQUAL, attach_filter, closed_on_error, underlay_socket
+from smeg.edges.system.sockets import JUMP_IF_EQUAL, attach_filter, closed_on_error, underlay_socket
 from smeg.edges.underlay.addresses import source_address
 from smeg.edges.underlay.short_cache import cached_for_a_second
 from smeg.edges.wireguard.background_offload import BackgroundOffload
@@ -238,7 +238,7 @@ def _send_parameters(host: str, local: str) -> tuple[bytes, bytes, bytes]:
     source = ip_address(local).packed
     to = ip_address(host).packed
     if len(source) == 4:
-        info = control_message(socket.IPPROTO_IP, IP_PKTINFO, struct.pack("=I4s4x", 0, source))
+        info = control_message(socket.IPPROTO_IP, socket.IP_PKTINFO, struct.pack("=I4s4x", 0, source))
     else:
         info = control_message(socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, struct.pack("=16sI", source, 0))
     return socket_address(to), info, source + to
@@ -275,7 +275,7 @@ def _underlay_addresses() -> list[IPv4Address | IPv6Address]:
         with closing(RouteSocket()) as netlink:
             names = dict(socket.if_nameindex())
             addresses = netlink.all_addresses()
-    except (LocalError, OSError):
+    except LocalError, OSError:
         return []
 
     links = {index for index, name in names.items() if not name.startswith(MESH_PREFIX) and not is_internal(name)}

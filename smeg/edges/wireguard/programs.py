@@ -68,7 +68,7 @@ def query_version(program: str, user: User | None = None, descriptors: Sequence[
     """Like `read_version`, but None also if the program cannot be run."""
     try:
         return read_version(program, user, descriptors)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return None
 
 

@@ -194,7 +194,7 @@ class _RouteLookup:
             if hop is None or source is None:
                 return None
             link = self._link_at(hop.index)
-        except (LocalError, ValueError):  # There is no route, or `to` is not a literal address.
+        except LocalError, ValueError:  # There is no route, or `to` is not a literal address.
             return None
 
         is_underlay = link.name != "lo" and not link.name.startswith(MESH_PREFIX)

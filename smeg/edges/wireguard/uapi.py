@@ -179,7 +179,7 @@ class UapiSocket:
         """Whether a process listens on the socket. The file alone proves nothing: a killed process leaves it behind."""
         try:
             self._connect().close()
-        except (FileNotFoundError, ConnectionRefusedError):
+        except FileNotFoundError, ConnectionRefusedError:
             return False
         except OSError as error:
             raise error_for_errno(error.errno or 0, "use the control socket", self._name) from error

@@ -68,7 +68,7 @@ def webhook_url(value: str) -> WebhookUrl:
         raise ValueError("does not begin with https:// or http://")
     try:
         endpoint = _endpoint(text, _DEFAULT_PORTS[scheme])
-    except (ValueError, RemoteError):
+    except ValueError, RemoteError:
         # These errors quote what they took for the host or the port, which may be a part of the password.
         raise ValueError("has no valid host and port (write / and ? in a password as %2F and %3F)") from None
     return WebhookUrl(endpoint, uses_tls=scheme == "https", secret=text)

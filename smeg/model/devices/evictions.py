@@ -101,7 +101,7 @@ class _Evictions(Struct, frozen=True):
 def _read_annex(mesh: str, body: bytes) -> _Evictions | None:
     try:
         return _verify_annex(mesh, body)
-    except (ValueError, RemoteError):
+    except ValueError, RemoteError:
         return None
 
 

@@ -37,7 +37,7 @@ _WHOLE_ID = re.compile(r"[a-z2-7]{52}")
 T_co = TypeVar("T_co", covariant=True)
 
 
-class Candidate(NamedTuple, Generic[T_co]):
+class Candidate(NamedTuple, Generic[T_co]):  # noqa: UP046 - mypy would infer that it is invariant.
     value: T_co
     id: str
     """Empty if it has none. Ids may be truncated: a text is compared only up to the length of the longest one."""
@@ -45,7 +45,7 @@ class Candidate(NamedTuple, Generic[T_co]):
     rank: int = 0  # The precedence among several matches: the lowest wins.
 
 
-class NameResolver(Generic[T_co]):
+class NameResolver(Generic[T_co]):  # noqa: UP046
     """Indexes candidates by name and id. Id prefixes with fewer than `shortest` characters never match."""
 
     def __init__(self, candidates: Iterable[Candidate[T_co]], shortest: int = 1) -> None:

@@ -8,11 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from enum import IntEnum
-from typing import TypeVar
 
 from smeg.documents.records import Member
-
-T = TypeVar("T")
 
 
 class Tenure(IntEnum):
@@ -29,7 +26,7 @@ def tenure_of(member: Member) -> Tenure:
     return Tenure.TEMPORARY if member.is_temporary else Tenure.PERMANENT
 
 
-def prefer_permanent(claimants: Collection[T], tenure: Callable[[T], Tenure]) -> list[T]:
+def prefer_permanent[T](claimants: Collection[T], tenure: Callable[[T], Tenure]) -> list[T]:
     """The claimants that can win, in their given order."""
     if len(claimants) < 2:
         return list(claimants)

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from functools import cached_property, lru_cache
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from msgspec import Struct
 
@@ -27,7 +27,6 @@ from smeg.model.settings.rules_value import summary as value_summary
 from smeg.model.settings.setting_versions import Version, join_vector, read_versions
 from smeg.util.replacing import replace
 
-_T = TypeVar("_T")
 _MAX_REUSED_BYTES = 1024
 """The state of a setting is cached between merges only if none of its parts is larger."""
 NamedChange = tuple[str, ChangeId]  # The name of a setting, and one of its changes.
@@ -71,12 +70,12 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
     assumed_verdicts: dict[ChangeId, bool] | None = None
     """In a preview, these replace the signed `future_verdicts`."""
 
-    def derive(self, function: Callable[..., _T], *arguments: Hashable) -> _T:
+    def derive[T](self, function: Callable[..., T], *arguments: Hashable) -> T:
         """The result of `function(self, *arguments)`, which is computed once, and must not be mutated."""
         key = (function, *arguments)
         if key not in self._derived:
             self._derived[key] = function(self, *arguments)
-        return cast("_T", self._derived[key])
+        return cast("T", self._derived[key])
 
     @cached_property
     def _derived(self) -> dict[Hashable, Any]:

@@ -146,7 +146,7 @@ def unpack(value: bytes) -> Mapping[str, RecordWrite] | None:
             record = None if row.target is None else DnsRecord(row.key, targets[row.target], row.is_forwarded)
             change = content.admins[row.admin], row.version
             writes[checked_key(row.key)] = RecordWrite(row.key, record, change, row.at)
-    except (zlib.error, msgspec.ValidationError, ValueError, IndexError):
+    except zlib.error, msgspec.ValidationError, ValueError, IndexError:
         return None
     return writes
 

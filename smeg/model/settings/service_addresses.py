@@ -203,7 +203,7 @@ def unpack(value: bytes) -> Entries | None:
         text = zlib.decompressobj().decompress(value, MAX_UNPACKED)
         entries = msgspec.convert(parse_json(text), list[_Entry])
         return {(each.key, (each.admin, each.version)): _service_of(each) for each in entries}
-    except (zlib.error, ValueError):
+    except zlib.error, ValueError:
         return None
 
 

@@ -79,7 +79,7 @@ def unpack(value: bytes) -> OptionsByWrite | None:
         text = zlib.decompressobj().decompress(value, name_merging.MAX_UNPACKED)
         entries = msgspec.convert(parse_json(text), list[_Entry])
         return {(checked_key(each.key), (each.admin, each.version)): _options_of(each) for each in entries}
-    except (zlib.error, ValueError):
+    except zlib.error, ValueError:
         return None
 
 

@@ -160,5 +160,5 @@ def _change_ids(items: Any) -> frozenset[ChangeId]:
     """Empty if they cannot be read."""
     try:
         return frozenset((bytes.fromhex(by), int(number)) for by, number in items or ())
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return frozenset()

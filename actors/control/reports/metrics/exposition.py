@@ -8,7 +8,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from msgspec import Struct, field
 
@@ -41,7 +41,7 @@ class Histogram(Struct):
         self.total += value
 
 
-Samples: TypeAlias = "float | Histogram | Mapping[str, Samples] | None"
+type Samples = "float | Histogram | Mapping[str, Samples] | None"
 """The values of one metric, nested in one mapping for each of its labels. None is left out."""
 
 

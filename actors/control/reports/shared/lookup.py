@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from typing import TypeVar
 
 from msgspec import Struct
 
@@ -35,7 +34,6 @@ from smeg.model.membership.name_resolution import (
 from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name, key_of
 from smeg.util.dns_labels import LABEL_RULE, label, label_or_text
 
-V = TypeVar("V")
 Views = Mapping[str, MeshView]
 
 
@@ -185,7 +183,7 @@ def _split_zone(views: Views, text: str) -> tuple[Views, str]:
     return views, text
 
 
-def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
+def find_mesh[V](names: dict[str, str], text: str, values: dict[str, V]) -> V:
     """The entry of `values` for the mesh whose name or id is `text`, or uniquely begins with it. `names` and `values`
     are by mesh id. Raises `LocalError`."""
     text = label_or_text(text)

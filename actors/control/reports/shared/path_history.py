@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from math import inf
-from typing import TypeVar
 
 from msgspec import Struct
 
@@ -21,8 +20,6 @@ from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.view import View
 from smeg.util.core import Message
 
-K = TypeVar("K")
-V = TypeVar("V")
 ABSENT_SECONDS = 3.0
 """Debounces absence: a member that was only reconnecting is back within this time."""
 MAX_MEMBERS = 1024
@@ -168,13 +165,13 @@ def reached_endpoints(peer_stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endp
     return {key: stats.endpoint for key, stats in peer_stats.items() if stats.age is not None}
 
 
-def _record_attempt(known: dict[K, Attempts], key: K, endpoint: Endpoint, attempt: Attempt) -> None:
+def _record_attempt[K](known: dict[K, Attempts], key: K, endpoint: Endpoint, attempt: Attempt) -> None:
     attempts = known.get(key, {})
     _set_newest(attempts, endpoint, attempt, MAX_ENDPOINTS)
     _set_newest(known, key, attempts)
 
 
-def _set_newest(values: dict[K, V], key: K, value: V, limit: int = MAX_MEMBERS) -> None:
+def _set_newest[K, V](values: dict[K, V], key: K, value: V, limit: int = MAX_MEMBERS) -> None:
     """Insert a value as the newest entry, and evict the oldest entry if there are more than `limit`."""
     values.pop(key, None)
     values[key] = value
