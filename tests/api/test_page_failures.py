@@ -8,8 +8,9 @@ from smeg.problems.catalogue import KINDS
 from smeg.problems.kind import Severity
 from tests.api.api_service import api_service
 from tests.api.pages import choose, open_tab, opened, press, row
+from tests.api.remote_browsers import open_in
 from tests.helpers.loopback import daemon_factory, form_mesh
-from tests.helpers.nodes import GENEROUS, wait_for, wait_for_value
+from tests.helpers.nodes import wait_for, wait_for_value
 
 pytestmark = pytest.mark.slow
 
@@ -89,6 +90,27 @@ def test_requests_without_an_answer_end_the_word_live(browser, home):
         page.locator("#live.good").wait_for()
 
 
+def test_a_proxys_error_is_named_by_its_status(browser, home):
+    with opened(browser, home[2], refused=[502]) as page:
+        page.route("**/status", lambda route: route.fulfill(status=502, body="<h1>nginx</h1>"))
+        refresh(page)
+        page.locator("#live.bad", has_text="a proxy has answered with HTTP status 502").wait_for()
+        assert row(page, "cyrus").is_visible()
+
+
+def test_a_link_is_tried_again_after_a_rate_limit(browser, home):
+    busy = {"error": {"code": "too-many-requests", "message": "too many requests at once"}}
+    with browser.new_context() as context:
+        context.route("**/sign-in", lambda route: route.fulfill(status=429, json=busy))
+        page = open_in(context, f"{home[2].url}/#link=unknown")
+        page.locator("#live.bad", has_text="too many requests").wait_for()
+        assert not page.get_by_role("dialog").is_visible()
+
+        context.unroute("**/sign-in")
+        page.get_by_role("textbox", name="Token").wait_for()
+        assert not page.locator("#live").is_visible()
+
+
 def test_signing_out_leaves_only_the_form(browser, home):
     api = home[2]
     with opened(browser, api) as page:
@@ -126,6 +148,8 @@ def test_revoking_an_exit_node_says_how_to_end_its_offer_and_raises_no_alarm(bro
         page.get_by_label("Action").select_option("Revoke")
         page.get_by_label("Permission to be an exit node").check()
         press(page, "Save")
+        page.get_by_text("Press Save again").wait_for()
+        press(page, "Save")
         page.locator("#toasts").get_by_text("smeg-cli exit offer --stop").wait_for()
         wait_for_value("the problems", lambda: (ada.problems(), cyrus.problems()), ([], ["advertise-refused"]), 20)
         refresh(page)
@@ -145,8 +169,8 @@ def test_the_outage_of_a_peer_that_devices_need_has_a_banner(browser, home, tmp_
             third.start()
             third.ask("join-mesh", token=ada.invite("home"))
             cyrus.kill9()
-            banner = page.locator("#attention .outage", has_text="needed for devices")
-            banner.wait_for(timeout=3000 * GENEROUS)
+            banner = page.locator("#attention .outage", has_text=re.compile("cyrus.*needed for.*devices"))
+            banner.wait_for()
             assert "needed for" not in page.locator("#notes").text_content()
             banner.get_by_role("button", name="Show them").click()
             row(page, "ada").wait_for(state="detached")

@@ -321,8 +321,13 @@ async function begin(token) {
   await connection.start();
 }
 
+function askToken(reason) {
+  frame.hideLive(); // smeg-api has answered, so an earlier failure is over
+  dialogs.askToken(begin, reason);
+}
+
 // A page cannot prevent a second Escape from closing the sign-in form.
 byId("dialog").addEventListener("close", () => client || byId("dialog").showModal());
 restoreTheme();
 show();
-signIn(begin, (message) => dialogs.askToken(begin, message), showNotConnected);
+signIn(begin, askToken, showNotConnected);

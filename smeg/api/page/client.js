@@ -17,6 +17,7 @@ export class ApiError extends Error {
 
 const KEY = "smegmesh-token";
 const REASON_KEY = "smegmesh-signed-out";
+const TOO_MANY_REQUESTS = 429;
 
 export const RETRY_DELAY = 2000; // milliseconds
 
@@ -24,6 +25,9 @@ let isSignedOut = false;
 
 // A browser does not say why a request has failed.
 export const NO_CONNECTION = inPageWords({ code: "no-connection", message: "this browser cannot reach the web UI" });
+
+// HTTP/2 has no status text.
+const proxyError = ({ status }) => ({ code: "proxy", message: `a proxy has answered with HTTP status ${status}` });
 
 export const SIGNED_OUT = "The token is invalid, or this browser's sign-in has ended.";
 
@@ -49,7 +53,7 @@ export async function signIn(begin, ask, onfailure) {
   const secrets = takeSecrets();
   if (secrets.get("token")) sessionStorage.setItem(KEY, secrets.get("token"));
   if (secrets.has("link")) {
-    const isRefusal = ({ status }) => status >= 400 && status < 500;
+    const isRefusal = ({ status }) => status >= 400 && status < 500 && status !== TOO_MANY_REQUESTS;
     await persist(() => redeem(secrets.get("link")), isRefusal).catch((error) => (reason = errorText(error)));
   }
 
@@ -129,8 +133,7 @@ export class Client {
     const answer = isJson ? await response.json() : await response.text();
     // Any other error comes from a proxy, which may have forwarded the request.
     if (response.ok || answer.error) markAnswered(headers["Idempotency-Key"]);
-    if (!response.ok)
-      throw new ApiError(response.status, answer.error ?? { code: "proxy", message: response.statusText });
+    if (!response.ok) throw new ApiError(response.status, answer.error ?? proxyError(response));
     return answer;
   }
 

@@ -24,6 +24,8 @@ function replaceButtons(container, buttons) {
 
 export const showLive = () => showPill("good", "live");
 
+export const hideLive = () => showPill("", "");
+
 // `since` is the time of what the page still shows, in seconds since 1970.
 export function showNotLive(why, since = null) {
   showPill("bad", since ? `${why.replace(/\.$/, "")}. This is the state of ${moment(since)}.` : why);
