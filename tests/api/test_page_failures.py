@@ -150,7 +150,10 @@ def test_revoking_an_exit_node_says_how_to_end_its_offer_and_raises_no_alarm(bro
         press(page, "Save")
         page.get_by_text("Press Save again").wait_for()
         press(page, "Save")
-        page.locator("#toasts").get_by_text("smeg-cli exit offer --stop").wait_for()
+        command = page.locator("#toasts code", has_text="smeg-cli exit offer --stop")
+        command.wait_for()
+        # A toast's colors are inverted, so the usual background of a command would hide it.
+        assert command.evaluate("(code) => getComputedStyle(code).backgroundColor") == "rgba(0, 0, 0, 0)"
         wait_for_value("the problems", lambda: (ada.problems(), cyrus.problems()), ([], ["advertise-refused"]), 20)
         refresh(page)
         page.locator("#attention .problem").wait_for(state="detached")
