@@ -1,6 +1,6 @@
 # `make help` lists the targets, from the lines that begin with ## above them.
 
-PYTHON ?= python3
+PYTHON ?= $(shell sh $(packaging)/needs.sh pythons | sed -n 1p)
 DOCKER ?= docker
 IMAGE ?= smegmesh
 PREFIX ?= /opt/smegmesh
@@ -31,7 +31,7 @@ packaging := smeg/edges/packaging
 releasing = -m smeg.edges.packaging.release --cache '$(BUILD)/cache'
 # $(call need,COMMAND:PACKAGE ...): install the packages of the commands that are missing, or say which they are.
 need = sh $(packaging)/needs.sh programs $(1) || exit
-need_go = command -v go >/dev/null || { echo 'Go 1.24 or later is missing: https://go.dev/dl' >&2; exit 1; }
+need_go = command -v go >/dev/null || { echo 'Go 1.27 or later is missing: https://go.dev/dl' >&2; exit 1; }
 go = CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false' go -C smeg/edges/netstack/go
 # Without Go, the tests of userspace networking are left out.
 try_netstack = ! command -v go >/dev/null || make --silent netstack || echo 'Going on without smeg-netstack.'
@@ -182,18 +182,19 @@ scenarios: .venv/installed $(if $(filter real,$(WORLD)),| test-packages)
 	  $(filter-out $(own_size),$(sort $(wildcard scenarios/library/*.yaml))) $(if $(filter real,$(WORLD)),|| [ $$? = 3 ])
 	@$(if $(filter real,$(WORLD)),,$(bin)/smeg-scenario run --quiet --seeds $(or $(SEEDS),1) $(ARGS) $(own_size))
 
-# Unless PYTHON is given, this takes the folder from `make release`, or else looks for a suitable Python.
+# Unless PYTHON is given, these look for one that the service can see, and `install` prefers the folder of a release.
+given_python = $(if $(filter file,$(origin PYTHON)),,'$(PYTHON)')
 ## Install smegmesh in /opt/smegmesh.
 install:
-	@sh $(packaging)/from-source.sh install '$(BUILD)' '$(PREFIX)' $(if $(filter file,$(origin PYTHON)),,'$(PYTHON)')
+	@sh $(packaging)/from-source.sh install '$(BUILD)' '$(PREFIX)' $(given_python)
 
 ## Remove that installation.
 uninstall:
 	@sh $(packaging)/install.sh uninstall --prefix '$(PREFIX)'
 
-## Build a package for the version of Debian that runs here, in build/.
+## Build a .deb for machines with the same system and Python as this one, in build/.
 deb:
-	@sh $(packaging)/from-source.sh deb '$(BUILD)'
+	@sh $(packaging)/from-source.sh deb '$(BUILD)' $(given_python)
 
 # The signing key is within reach of this program, so its environment has only locked packages. A package without
 # a wheel for this Python is compiled by the locked setuptools, because build isolation would fetch the newest.
@@ -232,13 +233,13 @@ build/smeg-cli.1: $(wildcard smeg/cli/*.py smeg/cli/*/*.py) | .venv/installed
 	@mkdir -p build
 	$(bin)/smeg-cli manual > $@
 
-## Build the locked wireguard-go, which a later `install` or `deb` includes. Needs Go 1.24.
+## Build the locked wireguard-go, which a later `install` or `deb` includes. Needs Go 1.27.
 wireguard-go: .venv/installed
 	@$(need_go)
 	$(go) build -o "$$PWD/$(bin)/wireguard-go" golang.zx2c4.com/wireguard
 	@$(bin)/wireguard-go --version | head -n 1
 
-## Build the helper for userspace networking, which a later `install` or `deb` includes. Needs Go 1.24.
+## Build the helper for userspace networking, which a later `install` or `deb` includes. Needs Go 1.27.
 netstack: $(bin)/smeg-netstack
 
 $(bin)/smeg-netstack: $(wildcard smeg/edges/netstack/go/*) | .venv/installed
@@ -263,7 +264,7 @@ clean:
 help:
 	@awk -F: '/^## / { text = text indent substr($$0, 4); indent = sprintf("\n%15s", ""); next } \
 	  text { printf "%-14s %s\n", $$1, text; text = indent = "" }' Makefile
-	@printf '\n%s\n' 'PYTHON=... chooses the interpreter (3.11 or later). As root on Debian, missing packages are installed.'
+	@printf '\n%s\n' 'PYTHON=... chooses the interpreter (3.14 or later). As root on Debian, missing packages are installed.'
 
 # An editable install, so that the commands always run the code in this folder.
 .venv/installed: $(metadata) | .venv/bin/pip
@@ -289,11 +290,13 @@ help:
 	$(bin)/pip install --quiet --disable-pip-version-check --editable '.[$*]'
 	@touch $@
 
-.venv/bin/pip: | python-packages
+# An environment whose Python is too old is replaced.
+old_venv := $(wildcard .venv/lib/python3.1[0-3])
+.venv/bin/pip: $(if $(old_venv),python-packages) | python-packages
 	$(PYTHON) -m venv --clear .venv
 
 python-packages:
-	@[ -x .venv/bin/pip ] || $(need_python)
+	@[ -x .venv/bin/pip ] && [ -z '$(old_venv)' ] || $(need_python)
 
 # If one of these programs is missing, the demo runs without tunnels, and says so.
 demo-packages: | python-packages

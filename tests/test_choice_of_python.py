@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -12,9 +13,10 @@ import pytest
 
 TOP = Path(__file__).parents[1]
 PYTHON = """#!{real} -S
-import platform, sys
+import platform, sys, sysconfig
+sysconfig.get_path = lambda _: {headers!r}
 sys.base_prefix, sys._base_executable, platform.machine = "/usr", "/usr/bin/python3", lambda: "x86_64"
-sys.version_info = 3, 11
+sys.version_info = 3, 14
 {difference}
 if sys.argv[1] == "--version":
     print("Python %d.%d" % sys.version_info[:2])
@@ -32,15 +34,18 @@ ACCEPTED = "only root can change the installation"
 """The check that follows those of Python and the prefix."""
 
 
-def install(folder: Path, difference: str, machine: str = WITH_SYSTEMD, prefix: str = "/run/smegmesh") -> str:
-    """The errors of `make install`, for a user who cannot install packages, on a machine without a compiler."""
+def install(
+    folder: Path, difference: str, machine: str = WITH_SYSTEMD, prefix: str = "/run/smegmesh", cc: str = "true"
+) -> str:
+    """The errors of `make install`, for a user who cannot install packages. `cc` stands in for the compiler."""
     private = ["unshare", *([] if os.geteuid() == 0 else ["--user", "--map-root-user"]), "--mount"]
     if shutil.which("make") is None or subprocess.run([*private, "true"], check=False).returncode:
         pytest.skip("needs make, and root or user namespaces")
     programs = {
-        "python": PYTHON.format(real=os.path.realpath(sys.executable), difference=difference),
+        "python": PYTHON.format(real=os.path.realpath(sys.executable), difference=difference, headers=str(folder)),
+        "Python.h": "",
         "id": "#!/bin/sh\necho 1000\n",
-        "cc": "#!/bin/sh\nexit 127\n",
+        "cc": f"#!/bin/sh\n{cc}\n",
     }
     for name, text in programs.items():
         (folder / name).write_text(text)
@@ -53,9 +58,9 @@ def install(folder: Path, difference: str, machine: str = WITH_SYSTEMD, prefix: 
 
 
 def test_an_old_python_is_refused_with_the_version_that_is_needed(tmp_path: Path) -> None:
-    said = install(tmp_path, "sys.version_info = 3, 10")
-    assert "needs Python 3.11 or later" in said
-    assert "is Python 3.10" in said
+    said = install(tmp_path, "sys.version_info = 3, 13")
+    assert "needs Python 3.14" in said
+    assert "is Python 3.13" in said
     assert ACCEPTED not in said
 
 
@@ -66,20 +71,20 @@ def test_an_old_python_is_refused_with_the_version_that_is_needed(tmp_path: Path
 def test_what_the_service_could_not_see_is_refused(tmp_path: Path, difference: str, prefix: str, hidden: str) -> None:
     said = install(tmp_path, difference, prefix=prefix)
     assert f"systemd hides home folders and /tmp from it, and so {hidden}" in said
-    assert ("PYTHON=/usr/bin/python3" if difference else "choose another prefix") in said
+    assert re.search("Run make with PYTHON=|micromamba create" if difference else "choose another prefix", said)
     assert ACCEPTED not in said
 
 
 def test_without_systemd_a_python_in_a_home_folder_will_do(tmp_path: Path) -> None:
-    assert ACCEPTED in install(tmp_path, f"{IN_HOME}; sys.version_info = 3, 13", WITHOUT_SYSTEMD)
+    assert ACCEPTED in install(tmp_path, IN_HOME, WITHOUT_SYSTEMD)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("difference", "packages"),
-    [("sys.version_info = 3, 14", ["gcc"]), ("sys.maxsize = 2**31 - 1", ["gcc", "libffi-dev", "libzmq3-dev"])],
+    [("", ["gcc"]), ("sys.maxsize = 2**31 - 1", ["gcc", "libffi-dev", "libzmq3-dev"])],
 )
 def test_a_compiler_is_named_where_packages_have_no_wheel(tmp_path: Path, difference: str, packages: list[str]) -> None:
-    said = install(tmp_path, difference)
+    said = install(tmp_path, difference, cc="exit 127")
     assert all(package in said for package in packages)
     assert ACCEPTED not in said

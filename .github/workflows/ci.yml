@@ -16,7 +16,7 @@ jobs:
     timeout-minutes: 60
     # The tests install Debian's packages, and create network namespaces.
     container:
-      image: debian:12
+      image: python:3.14-slim-bookworm
       options: --privileged --init
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git make
@@ -51,6 +51,9 @@ jobs:
           persist-credentials: false
       - name: Check that the tag names the version
         run: grep -xF "__version__ = \"${GITHUB_REF_NAME#v}\"" smeg/__init__.py
+      - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
+        with:
+          python-version-file: .python-version
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           micromamba-version: 2.9.0-0

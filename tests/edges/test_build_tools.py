@@ -17,15 +17,15 @@ from smeg.edges.packaging.tools import REQUIREMENTS
 TOP = Path(__file__).parents[2]
 NEEDS = TOP / PACKAGING / "needs.sh"
 HF, I386 = "arm-linux-gnueabihf", "i386-linux-gnu"
-C = set("python3.13-venv gcc libc6-dev python3.13-dev g++ cmake make pkg-config libffi-dev libzmq3-dev".split())  # noqa: SIM905
+C = set("python3.14-venv gcc libc6-dev python3.14-dev g++ cmake make pkg-config libffi-dev libzmq3-dev".split())  # noqa: SIM905
 RUST = {"cargo", "rustc", "libssl-dev"}
 
 PYTHON = """
 import platform, sys, sysconfig
 platform.machine, platform.libc_ver = lambda: {machine!r}, lambda: ("glibc", {glibc!r})
 sysconfig.get_config_var, sysconfig.get_path = lambda _: {multiarch!r}, lambda _: "/nonexistent"
-sys.maxsize, sys.version_info, sys.modules["ensurepip"] = 2**{bits} // 2 - 1, (3, 13), None
-exec(sys.argv[2])
+sys.maxsize, sys.version_info, sys.modules["ensurepip"] = 2**{bits} // 2 - 1, (3, 14), None
+print("Python 3.14.0") if sys.argv[1] == "--version" else exec(sys.argv[2])
 """
 
 
@@ -74,7 +74,7 @@ class Host:
         ("armv7l", "arm-linux-gnueabi", "2.36", C | RUST),
         ("armv6l", HF, "2.36", C | RUST),
         ("x86_64", I386, "2.36", C | RUST),
-        ("aarch64", "aarch64-linux-gnu", "2.36", {"python3.13-venv"}),
+        ("aarch64", "aarch64-linux-gnu", "2.36", {"python3.14-venv", "python3.14-dev", "gcc", "libc6-dev"}),
     ],
 )
 def test_a_platform_gets_the_tools_for_its_packages_without_wheels(tmp_path, machine, multiarch, glibc, expected):

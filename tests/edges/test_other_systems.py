@@ -19,7 +19,7 @@ import platform, sys, sysconfig
 platform.machine, platform.libc_ver = lambda: {machine!r}, lambda: ("glibc", "2.41")
 sysconfig.get_config_var, sysconfig.get_path = lambda _: "", lambda _: "/nonexistent"
 sys.maxsize, sys.version_info, sys.modules["ensurepip"], sys.modules["venv"] = 2**63 - 1, {version}, {ensurepip}, sys
-print("Python %d.%d" % sys.version_info) if sys.argv[1] == "--version" else exec(sys.argv[2])
+print("Python %d.%d.0" % sys.version_info) if sys.argv[1] == "--version" else exec(sys.argv[2])
 """
 
 
@@ -104,7 +104,7 @@ def test_wireguard_go_is_asked_for_until_make_has_built_it(tmp_path):
         ("zypper", "python3", "zypper install gcc glibc-devel python314-devel"),
     ],
 )
-def test_a_new_python_gets_a_compiler_and_its_own_headers(tmp_path, manager, python, command):
+def test_a_python_gets_a_compiler_and_its_own_headers(tmp_path, manager, python, command):
     system = System(tmp_path, manager)
     system.add_python(python, 14)
     assert system.refusal("python", python).endswith(f"run: sudo {command}\n")
@@ -113,7 +113,7 @@ def test_a_new_python_gets_a_compiler_and_its_own_headers(tmp_path, manager, pyt
 @pytest.mark.slow
 def test_all_build_tools_have_other_names(tmp_path):
     system = System(tmp_path, "zypper")
-    system.add_python("python3", 13, machine="riscv64", ensurepip="None")
+    system.add_python("python3", 14, machine="riscv64", ensurepip="None")
     listed = system.needs("--list", "python", "python3").stdout
     assert "libopenssl-devel" in listed
     assert "Debian" not in listed
@@ -122,33 +122,46 @@ def test_all_build_tools_have_other_names(tmp_path):
 @pytest.mark.parametrize(
     ("manager", "command"),
     [
-        ("apt-get", "apt-get install python3.11 python3.11-venv"),
-        ("dnf", "dnf install python3.11"),
-        ("pacman", "pacman -Syu python"),
-        ("zypper", "zypper install python311"),
+        ("apt-get", "sudo apt-get install python3.14 python3.14-venv`; otherwise get micromamba"),
+        ("dnf", "sudo dnf install python3.14`; otherwise get micromamba"),
+        ("pacman", ": get micromamba"),
+        ("zypper", "sudo zypper install python314`; otherwise get micromamba"),
     ],
 )
 def test_an_old_python_is_refused_with_the_command_for_a_newer_one(tmp_path, manager, command):
     system = System(tmp_path, manager)
-    system.add("python3", "echo Python 3.9")
-    assert f"sudo {command}\n" in system.refusal("python", "python3")
-    assert f"sudo {command}\n" in system.needs("python-remedy").stdout
+    system.add("python3", "echo Python 3.9.2")
+    assert command in system.refusal("python", "python3")
+    assert command in system.refusal("python")
+    assert command in system.needs("no-python").stdout
 
 
-@pytest.mark.parametrize(("python", "reason"), [("python3", "is Python 3.9"), ("python3.13", "is not installed")])
-def test_a_suitable_python_that_is_already_installed_is_named(tmp_path, python, reason):
+@pytest.mark.parametrize(
+    ("default", "chosen"), [("3.11.2", "python3.14"), ("3.15.0", "python3.14"), ("3.14.8", "python3"), ("3.15.0", "")]
+)
+def test_make_takes_the_python_that_the_project_names(tmp_path, default, chosen):
     system = System(tmp_path, "apt-get")
-    system.add("python3", "echo Python 3.9")
-    system.add("python3.12")
-    assert system.refusal("python", python).endswith(f"{python} {reason}.\nRun make with PYTHON=python3.12\n")
+    system.add("python3", f"echo Python {default}")
+    system.add("python3.14", "echo Python 3.14.8" if chosen == "python3.14" else "exit 127")
+    make = [shutil.which("make") or pytest.skip("needs make"), "-sC", TOP, "--eval=show:;$(info $(PYTHON))", "show"]
+    shown = subprocess.check_output(make, env={"PATH": str(tmp_path)}, text=True)
+    assert Path(shown.strip()).name == chosen
 
 
-def test_a_python_that_fails_to_start_is_not_quoted_as_a_version(tmp_path):
+@pytest.mark.parametrize(
+    ("script", "python", "reason"),
+    [
+        ("echo Python 3.9.2", "python3", "is Python 3.9.2"),
+        ("echo no such version >&2; exit 127", "python3", "does not start"),
+        ("", "python3.15", "is not installed"),
+    ],
+)
+def test_a_suitable_python_that_is_already_installed_is_named(tmp_path, script, python, reason):
     system = System(tmp_path, "apt-get")
-    system.add("python3", "echo no such version >&2; exit 127")
-    system.add("python3.12")
-    reason = "smegmesh needs Python 3.11 or later, and python3 does not start."
-    assert system.refusal("python", "python3") == f"no such version\n{reason}\nRun make with PYTHON=python3.12\n"
+    system.add("python3", script)
+    system.add("python3.14", "echo Python 3.14.8")
+    remedy = f"Run make with PYTHON={tmp_path}/python3.14"
+    assert system.refusal("python", python).endswith(f"needs Python 3.14, and {python} {reason}.\n{remedy}\n")
 
 
 @pytest.mark.parametrize("wanted", [("python", "python3"), ("programs", "ip:iproute2")])

@@ -43,7 +43,7 @@ def test_a_python_in_a_home_folder_is_named_as_the_reason() -> None:
     why = hidden_from_service("smeg-node", [program, python])
     assert why is not None
     assert why.message.endswith(str(python))
-    assert "PYTHON=/usr/bin/python3" in why.hint
+    assert "sudo make install" in why.hint
     assert hidden_from_service("smeg-node", [program, Path("/homework/python3")]) is None
 
 

@@ -2,7 +2,7 @@
 # Builds smegmesh around a Python of this machine, from the sources in which this script lies.
 #
 #   from-source.sh install BUILD PREFIX [PYTHON]  is `make install`
-#   from-source.sh deb BUILD                      is `make deb`
+#   from-source.sh deb BUILD [PYTHON]             is `make deb`
 #   from-source.sh check                          prints what `build` would do, and what it lacks. It changes nothing
 #   from-source.sh build FOLDER                   builds FOLDER/smegmesh, as if a tar file had been unpacked there
 #
@@ -40,30 +40,29 @@ places = [form(each) for each in folders for form in (os.path.abspath, os.path.r
 print(next((each for each in places if re.match("/(home|root|run/user|tmp|var/tmp)/", each + "/")), ""))'
 }
 
-# Prints the first Python that is new enough, and that the service can see. Fails if there is none.
+needs() { sh "$scripts/needs.sh" "$@"; }
+
+# Prints the first suitable Python that the service can see. Fails if there is none.
 choose_python() {
-  for each in python3 /usr/bin/python3 /usr/bin/python3.1[1-9] /usr/local/bin/python3.1[1-9]; do
-    if "$each" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && [ -z "$(hidden_folder "$each")" ]; then
-      echo "$each"
-      return
-    fi
-  done
-  return 1
+  needs pythons | while read -r each; do
+    [ -n "$(hidden_folder "$each")" ] || echo "$each"
+  done | sed -n 1p | grep .
 }
 
 require_visible_python() {
   hidden=$(hidden_folder "$python")
-  if [ -n "$hidden" ] && [ -d /run/systemd/system ]; then
-    cat >&2 <<END
-The service could not start: systemd hides home folders and /tmp from it, and so $hidden.
-Nothing was installed. Use another Python: make install PYTHON=/usr/bin/python3, or a Python in /opt, such as that
-from: sudo uv python install --install-dir /opt/python 3.13
-END
-    exit 1
-  fi
+  [ -n "$hidden" ] || return 0
+  echo "The service could not start: systemd hides home folders and /tmp from it, and so $hidden." >&2
+  if visible=$(choose_python); then echo "Run make with PYTHON=$visible"; else needs no-python; fi >&2
+  exit 1
 }
 
-needs() { sh "$scripts/needs.sh" "$@"; }
+# need_python [PYTHON] sets $python. Without systemd, one in a home folder will do.
+need_python() {
+  python=${1:-$(choose_python || needs pythons | sed -n 1p)}
+  needs python "$python"
+  [ ! -d /run/systemd/system ] || require_visible_python
+}
 
 # need_wireguard [--list]
 need_wireguard() { [ -x "$wireguard" ] || needs kernel-wireguard || needs "$@" programs wireguard-go:wireguard-go; }
@@ -73,10 +72,8 @@ need_programs() {
   need_wireguard || echo "note: tunnels need WireGuard in the kernel, or wireguard-go." >&2
 }
 
-# Under the 32-bit personality of a 64-bit kernel the CPU is called armv8l, for which Debian 12's pip finds no wheels.
-personality=
-[ "$(uname -m)" != armv8l ] || personality=linux64
-pip() { $personality "$folder/bin/python3" -I -m pip --quiet "$@"; }
+pip() { "$folder/bin/python3" -I -m pip --quiet "$@"; }
+install_locked() { pip install --no-compile --require-hashes "$@" || fail "pip could not install the Python packages"; }
 
 # Builds $folder below the given folder. The environment is new each time, so no package of an earlier version stays.
 # It is not built in /tmp, which is often small, and where some machines do not let programs run.
@@ -87,8 +84,11 @@ build_folder() {
   echo "Making an environment for $($python --version) ..."
   $python -m venv "$folder"
   echo "Fetching and installing the Python packages ..."
-  pip install --no-compile --require-hashes -r "$scripts/locks/build-requirements.txt" -r "$scripts/locks/requirements.txt" ||
-    fail "pip could not install the Python packages"
+  install_locked -r "$scripts/locks/build-requirements.txt"
+  # immutables has no wheel. With build isolation, pip would compile it with the newest setuptools, which is not locked.
+  sed -n '/^immutables==/,/[^\\]$/p' "$scripts/locks/requirements.txt" >"$work/immutables.txt"
+  install_locked --no-build-isolation -r "$work/immutables.txt"
+  install_locked -r "$scripts/locks/requirements.txt"
   echo "Building smegmesh ..."
   mkdir "$work/source"
   sh "$scripts/sources.sh" copy "$work/source"
@@ -154,8 +154,6 @@ check_index() {
   [ $status = 0 ] || echo "missing=pip cannot fetch a package from the machine's package index: $(errors)"
 }
 
-no_python() { echo "Python 3.11 or later is not installed outside the home folders; $(needs python-remedy)"; }
-
 # If the installed version has its own wireguard-go, the new version keeps that program: the system's is often slower.
 look_at_machine() {
   survey=$(sh "$scripts/install.sh" check)
@@ -175,17 +173,15 @@ check() {
     need_wireguard --list | sed '/^missing=/d'
     check_index
   else
-    echo "missing=$(no_python)"
+    echo "missing=$(needs no-python)"
   fi
 }
 
 case $1 in
   install)
-    build=$2 prefix=$3 python=${4-}
-    if [ -n "$python" ] || ! has_built_folder; then
-      python=${python:-$(choose_python || echo python3)}
-      needs python "$python"
-      require_visible_python
+    build=$2 prefix=$3
+    if [ -n "${4-}" ] || ! has_built_folder; then
+      need_python "${4-}"
       sh "$scripts/install.sh" check-prefix --prefix "$prefix"
       need_programs
       build_folder "$(dirname "$prefix")"
@@ -194,14 +190,14 @@ case $1 in
     sh "$folder/install" --prefix "$prefix"
     ;;
   deb)
-    python=/usr/bin/python3
-    needs python $python
+    need_python "${3-}"
+    require_visible_python
     build_folder "$2"
     "$folder/bin/python3" -IB -m smeg.edges.packaging.packages "$2"
     ;;
   check) check ;;
   build)
-    python=$(choose_python) || fail "$(no_python)"
+    python=$(choose_python) || fail "$(needs no-python)"
     look_at_machine
     needs python "$python"
     need_programs

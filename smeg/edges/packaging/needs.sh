@@ -3,9 +3,10 @@
 # Otherwise it names the command that installs them, and fails. PACKAGE is Debian's name.
 #
 #   needs.sh programs COMMAND:PACKAGE...  these commands
-#   needs.sh python PYTHON                a Python that can install smegmesh, and build tools for packages without a wheel
+#   needs.sh python [PYTHON]              a Python that can install smegmesh, and build tools for packages without a wheel
 #   needs.sh kernel-wireguard             WireGuard in the kernel; this only sets the exit status
-#   needs.sh python-remedy                prints how to get a Python that is new enough
+#   needs.sh pythons                      prints each Python on the PATH that has the version in .python-version
+#   needs.sh no-python                    prints that there is none, and how to get one
 #
 # With --list as the first argument, it installs nothing, and prints lines for `from-source.sh check`.
 set -eu
@@ -18,6 +19,7 @@ fi
 
 # shellcheck source=smeg/edges/packaging/package-names.sh
 . "$(dirname "$0")/package-names.sh"
+read -r python_version <"$(dirname "$0")/../../../.python-version"
 
 # Prints a line for each step that gets these Debian packages on this machine.
 remedies() {
@@ -28,7 +30,7 @@ remedies() {
       case "$named " in *" $name "*) ;; *) named="$named $name" ;; esac
     elif [ "$package" = wireguard-go ]; then
       # Few distributions package it.
-      [ -x .venv/bin/wireguard-go ] || echo "wireguard-go is missing; with Go 1.24 or later, run: make wireguard-go"
+      [ -x .venv/bin/wireguard-go ] || echo "wireguard-go is missing; with Go 1.27 or later, run: make wireguard-go"
     else
       unnamed="$unnamed $package"
     fi
@@ -65,28 +67,35 @@ python_says() { $python -c "import platform, sys, sysconfig; print($1)"; }
 python_package() { python_says '"python%d.%d" % sys.version_info[:2]'; }
 has_header() { echo "#include <$1>" | cc -E - >/dev/null 2>&1; }
 
+# A later Python is used only if it is named, because packages such as orjson get their wheels for it late.
+pythons() (
+  set -f
+  IFS=:
+  for folder in $PATH; do
+    for each in "$folder/python$python_version" "$folder/python3"; do
+      # A shim of pyenv exists even for a version that is not selected.
+      case $("$each" --version 2>/dev/null) in "Python $python_version".*) echo "$each" ;; esac
+    done
+  done
+)
+
 # refuse_python REASON
 refuse_python() {
-  echo "smegmesh needs Python 3.11 or later, and $1." >&2
-  for each in python3.11 python3.12 python3.13 python3.14; do
-    if "$each" -c '' 2>/dev/null; then
-      echo "Run make with PYTHON=$each" >&2
-      exit 1
-    fi
-  done
-  echo "To get such a Python, $(python_remedy)" >&2
-  [ "$manager" = pacman ] || echo "Then name it to make, as in PYTHON=python3.11" >&2
+  echo "smegmesh needs Python $python_version, and $1." >&2
+  suitable=$(pythons | sed -n 1p)
+  if [ -n "$suitable" ]; then
+    echo "Run make with PYTHON=$suitable" >&2
+  else
+    echo "To get it: $(python_remedy "$python_version")" >&2
+  fi
   exit 1
 }
 
 need_python() {
-  if ! has "${python%% *}"; then
-    [ "${python##*/}" = python3 ] || refuse_python "$python is not installed"
-    install_packages python3 python3-venv
-  fi
-  # A shim of pyenv exists even for a version that is not selected.
-  is_new_enough=$(python_says 'sys.version_info >= (3, 11)') || refuse_python "$python does not start"
-  [ "$is_new_enough" = True ] || refuse_python "$python is $($python --version 2>&1)"
+  [ -n "$python" ] || refuse_python "none is on the PATH"
+  has "${python%% *}" || refuse_python "$python is not installed"
+  found=$($python --version) || refuse_python "$python does not start"
+  is_at_least "${found#Python }" "$python_version" || refuse_python "$python is $found"
 }
 
 # Prints x86_64, aarch64, armv7l or i686 if Python can use the wheels for one of these CPUs, or else `other`.
@@ -155,22 +164,19 @@ need_rust() {
   if [ $only_list = yes ]; then echo "missing=$problem"; else echo "$problem" >&2 && exit 1; fi
 }
 
-# pip compiles the packages that have no wheel: immutables after Python 3.13, and on CPUs other than x86-64 and arm64
+# pip compiles the packages that have no wheel: immutables, which takes seconds, and on CPUs other than x86-64 and arm64
 # also cffi, msgspec, PyNaCl, PyYAML and pyzmq. Nothing is installed until it is known that all tools can be had.
 need_build_tools() {
   platform=$(python_platform) packages='' compiles=no
   # A Python without ensurepip would make an environment without pip.
   $python -c 'import ensurepip, venv' 2>/dev/null || packages=$(python_package)-venv
-  [ "$(python_says 'sys.version_info < (3, 14)')" = True ] || compiles=yes
+  has_header stdio.h || packages="$packages gcc libc6-dev"
+  [ -e "$(python_says 'sysconfig.get_path("include")')/Python.h" ] || packages="$packages $(python_package)-dev"
   if [ "$platform" != x86_64 ] && [ "$platform" != aarch64 ]; then
     compiles=yes
     packages="$packages $(absent_programs c++:g++ cmake:cmake make:make pkg-config:pkg-config)"
     has_header ffi.h || packages="$packages libffi-dev"
     has_header zmq.h || packages="$packages libzmq3-dev"
-  fi
-  if [ $compiles = yes ]; then
-    has_header stdio.h || packages="$packages gcc libc6-dev"
-    [ -e "$(python_says 'sysconfig.get_path("include")')/Python.h" ] || packages="$packages $(python_package)-dev"
   fi
   rust=$(rust_package)
   if [ -n "$rust" ]; then
@@ -180,7 +186,7 @@ need_build_tools() {
   if [ $only_list = yes ]; then
     echo "compiles=$compiles"
   elif [ $compiles = yes ]; then
-    echo "Some Python packages have to be compiled for this Python or this processor, which can take long."
+    echo "Some Python packages have to be compiled for this processor, which can take long."
   fi
   # shellcheck disable=SC2086
   install_packages $packages
@@ -199,11 +205,12 @@ shift
 case $what in
   programs) need_programs "$@" ;;
   python)
-    python=$*
+    python=${*:-$(pythons | sed -n 1p)}
     need_python
     need_build_tools
     ;;
-  python-remedy) python_remedy ;;
+  pythons) pythons ;;
+  no-python) echo "Python $python_version is not installed outside the home folders: $(python_remedy "$python_version")" ;;
   kernel-wireguard) has_kernel_wireguard ;;
   *) echo "needs.sh: unknown command: $what" >&2 && exit 2 ;;
 esac

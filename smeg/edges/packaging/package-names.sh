@@ -51,25 +51,21 @@ local_name() {
     openssh-client) _by_manager openssh-clients openssh openssh-clients ;;
     pkg-config) _by_manager pkgconf-pkg-config pkgconf pkg-config ;;
     procps) _by_manager procps-ng procps-ng procps ;;
-    python3 | python3-venv) _by_manager python3 python python3 ;;
     python3.*-dev) _python_part "$1" devel devel ;;
     python3.*-venv) _python_part "$1" libs base ;;
   esac
 }
 
-# Says how to get Python 3.11 or later. Red Hat 9, openSUSE Leap 15 and Ubuntu 22.04 have it beside an older python3.
+# python_remedy VERSION says in one line how to get that Python. Debian 12 and 13 and Ubuntu 24.04 have no package of it.
 python_remedy() {
   case $manager in
-    apt-get)
-      if has python3; then
-        echo "on Ubuntu 22.04, run: $(install_command python3.11 python3.11-venv)"
-      else
-        echo "run: $(install_command python3 python3-venv)"
-      fi
-      ;;
-    dnf | yum) echo "run: $(install_command python3.11)" ;;
-    zypper) echo "run: $(install_command python311)" ;;
-    pacman) echo "run: sudo pacman -Syu python" ;;
-    *) echo "install it with this system's package manager" ;;
+    apt-get) package=$(install_command "python$1" "python$1-venv") ;;
+    dnf | yum) package=$(install_command "python$1") ;;
+    zypper) package=$(install_command "python3${1#3.}") ;;
+    *) package='' ;;
   esac
+  [ -z "$package" ] || printf 'if the system has a package of it, run `%s`; otherwise ' "$package"
+  echo "get micromamba (https://mamba.readthedocs.io), and run as root" \
+    "\`micromamba create -y -c conda-forge -p /usr/local/python$1 python=$1 &&" \
+    "ln -s /usr/local/python$1/bin/python$1 /usr/local/bin/\`"
 }

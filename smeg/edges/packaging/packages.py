@@ -8,6 +8,7 @@ from __future__ import annotations
 import gzip
 import hashlib
 import json
+import shlex
 import shutil
 import sys
 import tarfile
@@ -33,6 +34,14 @@ _DESCRIPTION = """WireGuard mesh that needs no server
 Each machine finds the others by itself and reaches them by name. Any of them
 may fail, even the first one. To start, run `sudo smeg-cli up` on the first
 machine, and what it prints on the others."""
+
+_PYTHON_CHECK = """#!/bin/sh
+[ "$1" = abort-upgrade ] || [ -x {python} ] || {{
+  echo error: this package needs {python}, like the machine that built it. A release has its own Python. >&2
+  exit 1
+}}
+"""
+"""dpkg runs this before it replaces a working version. `Depends` cannot name a Python that dpkg has not installed."""
 
 Kind = Literal["deb", "rpm"]
 
@@ -97,7 +106,9 @@ def _contents(root: Path) -> Iterator[dict[str, str]]:
 def _pack_own_environment(output: Path) -> Path:
     """Pack this virtual environment as a .deb. Uses dpkg-deb, so that `make deb` needs only Debian's tools."""
     folder = Path(sys.prefix)
-    minor = sys.version_info.minor
+    python = Path(sys.executable).resolve()
+    # Debian names the package of a Python like its program.
+    python_package = [python.name] if python.parent == Path("/usr/bin") else []
     version = read_manifest(folder).full_version
     architecture = run("dpkg", "--print-architecture").strip()
     package = output.resolve() / f"smegmesh_{version}_{architecture}.deb"
@@ -109,13 +120,14 @@ def _pack_own_environment(output: Path) -> Path:
             "architecture": architecture,
             **_COMMON_FIELDS,
             "installed-size": sum(file.stat().st_size // 1024 + 1 for file in files),
-            "depends": f"python3 (>= 3.{minor}), python3 (<< 3.{minor + 1}), passwd, nftables",
+            "depends": ", ".join([*python_package, "passwd", "nftables"]),
             "recommends": "wireguard-go",
             "suggests": ", ".join(_SUGGESTS),
             "description": textwrap.indent(_DESCRIPTION, " ").lstrip(),
         }
         control = root / "DEBIAN"
         shutil.copytree(_SCRIPTS, control)
+        (control / "preinst").write_text(_PYTHON_CHECK.format(python=shlex.quote(str(python))))
         for script in control.iterdir():
             script.chmod(0o755)
         (control / "control").write_text("".join(f"{key.title()}: {value}\n" for key, value in fields.items()))

@@ -8,7 +8,8 @@
 set -eu
 
 list() {
-  find setup.py setup.cfg pyproject.toml README.md LICENSE smeg actors scenarios docs/examples docs/*.md docs/*/*.md \
+  find .python-version setup.py setup.cfg pyproject.toml README.md LICENSE smeg actors scenarios \
+    docs/examples docs/*.md docs/*/*.md \
     -name __pycache__ -prune -o ! -type d ! -path docs/examples/token "$@" -print | LC_ALL=C sort
 }
 

@@ -303,7 +303,7 @@ def hidden_from_service(name: str, files: Sequence[Path]) -> Problem | None:
     for path in (each for file in files for each in (file, file.resolve())):
         if any(path.is_relative_to(folder) for folder in _HIDDEN_FOLDERS):
             message = f"{name} did not start: systemd hides home folders and /tmp from it, and so {path}"
-            hint = "install smegmesh with a Python outside these folders: `sudo make install PYTHON=/usr/bin/python3`"
+            hint = "install smegmesh with `sudo make install`, which looks for a Python outside these folders"
             return Problem("start-failed", message, hint)
     return None
 
