@@ -19,11 +19,11 @@ import pytest
 from smeg.edges.packaging.running import LOCKS
 from tests.helpers.cache import CACHE, build_step, cached, forget_unused
 from tests.machines.machine import Machine
-from tests.machines.trees import layers
+from tests.machines.trees import PYTHON, layers
 
 TOP = Path(__file__).parents[2]
-BUILD_PACKAGES = ("make", "python3-venv")
-"""The packages that `make install` and `make deb` need on a minimal Debian."""
+BUILD_PACKAGES = ("make", "gcc", "libc6-dev", "python3-venv")
+"""The packages that `make install` and `make deb` need on a minimal Debian. Only smegmesh 1 needs the last."""
 COMMIT = os.environ.get("SMEG_COMMIT") or None
 """The commit that is tested instead of the working tree."""
 MAKE = "umask 077; cd /root/smegmesh; PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels make"
@@ -47,12 +47,13 @@ inside() { chroot $root env -i PATH=/usr/sbin:/usr/bin HOME=/root LANG=C.UTF-8 "
 """
 
 _WHEELS = f"""{_ENTER}
-requirements=$1 certificates=$2
-shift 2
+python=$1 requirements=$2 certificates=$3
+shift 3
 cp /etc/resolv.conf /etc/hosts $root/etc/
 cp "$certificates" $root/certificates
 echo "$requirements" >$root/requirements
-inside "$@" sh -ec 'python3 -m venv /venv && /venv/bin/pip download --cert /certificates -d /result -r /requirements'
+inside "$python" -m venv /venv
+inside "$@" /venv/bin/pip download --cert /certificates -d /result -r /requirements
 """
 
 # Neither root's umask nor the setgid bit of the build folder may affect the modes of the installed files.
@@ -121,28 +122,30 @@ def source(commit: str | None = COMMIT) -> bytes:
 def wheels(release: int, commit: str | None = COMMIT) -> Path:
     """A folder with all that pip needs to install smegmesh on this release, for `PIP_FIND_LINKS`."""
     with tarfile.open(fileobj=io.BytesIO(source(commit))) as tar:
+        python = PYTHON if ".python-version" in tar.getnames() else "python3"
         locks = [f"{LOCKS}/{name}" for name in ("build-requirements.txt", "requirements.txt")]
         if locks[0] in tar.getnames():
-            return _wheels(release, b"".join(tar.extractfile(each).read() for each in locks).decode())
+            return _wheels(release, python, b"".join(tar.extractfile(each).read() for each in locks).decode())
         # A release without locks takes the newest packages.
         metadata = configparser.ConfigParser()
         metadata.read_string(tar.extractfile("setup.cfg").read().decode())
     needed = ["setuptools", "wheel", metadata["options"]["install_requires"], metadata["options.extras_require"]["api"]]
-    return _wheels(release, "\n".join(needed))
+    return _wheels(release, python, "\n".join(needed))
 
 
 def locked_wheels(release: int) -> Path:
     """The same for the packages that the Dockerfile installs."""
-    return _wheels(release, "".join(lock.read_text() for lock in sorted((TOP / LOCKS).glob("*requirements.txt"))))
+    locks = sorted((TOP / LOCKS).glob("*requirements.txt"))
+    return _wheels(release, PYTHON, "".join(lock.read_text() for lock in locks))
 
 
-def _wheels(release: int, requirements: str) -> Path:
+def _wheels(release: int, python: str, requirements: str) -> Path:
     tree = layers(release, BUILD_PACKAGES)
 
     def download(folder: Path) -> None:
-        build_step(_WHEELS, [folder, tree, requirements, *pip_of_host()])
+        build_step(_WHEELS, [folder, tree, python, requirements, *pip_of_host()])
 
-    return cached(f"wheels{release}", [_WHEELS, requirements], download)
+    return cached(f"wheels{release}", [_WHEELS, python, requirements], download)
 
 
 def pip_of_host() -> list[str]:

@@ -42,7 +42,7 @@ def test_a_system_of_32_bits_builds_the_sources_once_it_has_python_and_an_index(
     before = [traces(bare), traces(pi)]
 
     no_python, no_index = answer_to(laptop, f"sudo smeg-cli add root@{bare.address} root@{pi.address}", 1)["hosts"]
-    assert "Python 3.11" in no_python["error"]["message"]
+    assert "Python 3.14 is not installed" in no_python["error"]["message"]
     assert "Connection refused" in no_index["error"]["message"]
     assert "make release" in no_index["error"]["hint"]
     assert [traces(bare), traces(pi)] == before

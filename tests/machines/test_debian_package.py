@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from tests.machines.bed import Bed
 from tests.machines.installations import DAEMON, check_files, check_only_configuration_and_keys_are_left
-from tests.machines.packages import install_tar
+from tests.machines.packages import deb, install_tar
 from tests.machines.router import INTERNET
-from tests.machines.user import form_mesh, install, ping, wait_until_all_reach_each_other
+from tests.machines.trees import PYTHON
+from tests.machines.user import PACKAGE, form_mesh, install, ping, wait_until_all_reach_each_other
 from tests.machines.watching import files_left, no_ping_lost, traces_in_the_running_system
 from tests.released.kept import NEWEST
 from tests.released.programs import commit_of
@@ -56,6 +57,15 @@ def test_the_users_are_made_again_in_the_groups_that_a_purge_has_left(bed: Bed) 
     install_tar(one)
     one.run("smeg-cli service install --api")
     assert one.run(groups).split() == ["smeg-node", "smeg-api"]
+
+
+def test_a_machine_without_the_python_of_the_package_keeps_its_version(bed: Bed) -> None:
+    (one,) = bed.boot("one")
+    install(one, commit=commit_of(NEWEST))
+    version = one.run(f"rm $(readlink -f {PYTHON}); smeg-cli --version")
+    one.put(deb(one.release), PACKAGE)
+    assert "this package needs /usr/local/python" in one.run(f"! dpkg --install {PACKAGE} 2>&1")
+    assert one.run("smeg-cli --version; dpkg --audit") == version
 
 
 def test_an_upgrade_from_the_last_release_loses_no_ping(bed: Bed) -> None:

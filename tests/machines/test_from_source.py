@@ -12,7 +12,7 @@ from tests.machines.bed import Bed
 from tests.machines.index import serve_index, use_index
 from tests.machines.installations import check_files
 from tests.machines.machine import Machine
-from tests.machines.trees import NEW
+from tests.machines.trees import NEW, PYTHON
 from tests.machines.user import ANYBODY
 
 UPLOAD = "/srv/upload"
@@ -31,12 +31,10 @@ def test_the_check_says_what_is_missing_and_changes_nothing(bed: Bed, tmp_path: 
     (one,) = bed.boot("one", packages=[NEW])
     subprocess.run(["sh", PACKAGING / "sources.sh", "pack", tmp_path / SOURCES], cwd=packages.TOP, check=True)
     receive_sources(one, (tmp_path / SOURCES).read_bytes())
-    assert one.run(f"{SCRIPT} check").startswith("missing=Python 3.11 or later is not installed")
+    one.run(f"apt-get update; apt-get install -qq --no-install-recommends python3; mv {PYTHON} /srv/")
+    assert one.run(f"{SCRIPT} check").startswith("missing=Python 3.14 is not installed")
 
-    # Debian's Python has neither pip nor certificates, and apt's lists are empty on a new machine.
-    one.run("apt-get update; apt-get install -qq --no-install-recommends python3")
-    assert "the package ca-certificates" in one.run(f"{SCRIPT} check | grep ^missing=")
-    one.run("apt-get install -qq --no-install-recommends ca-certificates; rm -r /var/lib/apt/lists/*")
+    one.run(f"mv /srv/{Path(PYTHON).name} {PYTHON}")
     use_index(one)
     before = one.changed_files()
     assert "Connection refused" in one.run(f"{SCRIPT} check | grep ^missing=")
@@ -44,7 +42,18 @@ def test_the_check_says_what_is_missing_and_changes_nothing(bed: Bed, tmp_path: 
     said = one.run(f"{SCRIPT} check")
     assert "missing=" not in said
     assert "compiles=no" in said
+    assert "will_install=gcc" in said
+    assert one.changed_files() == before
+
+    # The Python of Debian and Ubuntu has neither pip nor certificates, and apt's lists are empty on a new machine.
+    one.run(f"rm -r $({PYTHON} -c 'import ensurepip; print(*ensurepip.__path__)')")
+    assert "the package ca-certificates" in one.run(f"{SCRIPT} check | grep ^missing=")
+    one.run("apt-get install -qq --no-install-recommends ca-certificates; rm -r /var/lib/apt/lists/*")
+    before = one.changed_files()
+    said = one.run(f"{SCRIPT} check")
     assert "-venv" in said
+    # Debian 12's pip does not run on this Python.
+    assert "missing=" not in said or bed.release == 12
     assert one.changed_files() == before
 
     one.run("rm -r /srv/debian")

@@ -11,7 +11,7 @@ from tests.machines.bed import Bed
 from tests.machines.installations import check_files, check_only_configuration_and_keys_are_left
 from tests.machines.packages import MAKE, MAKE_SECONDS
 from tests.machines.router import INTERNET, INTERNET_NAME
-from tests.machines.trees import BARE
+from tests.machines.trees import BARE, PYTHON
 from tests.machines.user import form_mesh, install, ping, wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost
 
@@ -56,8 +56,7 @@ def test_without_its_python_the_user_of_an_exit_is_told_how_to_get_out(bed: Bed)
     form_mesh(two, one)
     two.run("smeg-cli exit offer")
     one.eventually("smeg-cli exit use")
-    # An upgrade of the system leaves a python3, but of another version.
-    one.run("mv $(readlink -f /usr/bin/python3) /usr/bin/python3.99; ln -sf python3.99 /usr/bin/python3")
+    one.run(f"rm $(readlink -f {PYTHON})")
     one.reboot()
     assert not one.succeeds(ping(INTERNET))
 

@@ -86,7 +86,7 @@ def test_each_kind_of_deb_replaces_the_other_without_loss(bed: Bed) -> None:
     install(one, two)
     put_release(two, "*_amd64.deb")
     form_mesh(one, two)
-    for package, python in ((f"{FILES}/*.deb", "/usr/lib/smegmesh/bin/python3"), (PACKAGE, "/usr/bin/python3")):
+    for package, python in ((f"{FILES}/*.deb", "/usr/lib/smegmesh/bin/python3"), (PACKAGE, "/usr/local/python")):
         with no_ping_lost(one, two):
             two.run(f"apt-get install --yes --allow-downgrades {package}")
         assert two.run(f"readlink /proc/$({DAEMON})/exe").startswith(python)

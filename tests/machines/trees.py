@@ -1,15 +1,17 @@
-"""The files that a machine starts with: a minimal Debian, and over it a layer with further packages.
+"""The files that a machine starts with: a minimal Debian, and over it layers with further packages and with Python.
 
 The host's apt downloads everything, so its mirror, its proxy and its certificates apply.
 """
 
 from __future__ import annotations
 
+import platform
 import subprocess
 from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
 
+from smeg.edges.packaging.tools import ARCHITECTURES, conda_create
 from tests.helpers.cache import build_step, cached
 
 RELEASES = {12: "bookworm", 13: "trixie"}
@@ -17,20 +19,24 @@ BASE_PACKAGES = (
     "systemd-sysv", "systemd-container", "dbus", "iproute2", "iputils-ping", "nftables", "python3", "wireguard-go",
 )  # fmt: skip
 """All that a machine has, beside apt and what these depend on. Add nothing: a missing file shows a hidden need."""
+_PYTHON_VERSION = (Path(__file__).parents[2] / ".python-version").read_text().strip()
+_PYTHON_PREFIX = f"/usr/local/python{_PYTHON_VERSION}"
+PYTHON = f"/usr/local/bin/python{_PYTHON_VERSION}"
+"""The Python for smegmesh, installed as the manual says. Debian's older one runs the tests' scripts, and smegmesh 1."""
 WITHOUT_NFTABLES = "(without nftables)"
 """Among the packages of a machine: it has no nftables. Its apt has never been updated, and has one source, which is a
 local folder with nftables."""
 BARE = "(bare)"
-"""The same, and the machine has neither Python nor wireguard-go."""
+"""The same, and the machine has neither a Python nor wireguard-go."""
 NEW = "(new)"
-"""Like `BARE`, but the local source also has all that a build of smegmesh installs on x86-64. It has no compiler."""
+"""Like `BARE`, but with `PYTHON`, and the local source also has all that a build of smegmesh installs on x86-64."""
 OFFERS_RESOLVED = "(offers systemd-resolved)"
 """Among the packages of a machine: the only source of its apt is a local folder with systemd-resolved, and with the
 packages that systemd-resolved recommends."""
 _NFTABLES = "nftables '?installed ?name(libnftables)'"
 _REMOVED = {WITHOUT_NFTABLES: _NFTABLES, BARE: f"'?installed ?name(python3)' {_NFTABLES} wireguard-go"}
 _REMOVED[NEW] = _REMOVED[BARE]
-_OFFERED = {NEW: "nftables make python3 python3-venv wireguard-go"}
+_OFFERED = {NEW: "nftables make gcc libc6-dev python3 python3-venv wireguard-go"}
 _ALSO = {13: ("passwd",)}
 """Debian's installer always brings this package. On Debian 12 apt depends on it."""
 KEYRING = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
@@ -87,6 +93,13 @@ apt-ftparchive packages . >Packages
 echo 'deb [trusted=yes] file:/srv/debian ./' >"$root/etc/apt/sources.list"
 """
 
+# Otherwise root's programs would write .pyc files, which would count as files that smegmesh has left.
+_PREPARE_PYTHON = """
+layer=$1 prefix=$2 python=$3
+"$prefix/bin/$python" -I -m compileall -q -j0 -x /site-packages/ "$prefix/lib/$python"
+chmod -R u=rwX,go=rX "$layer"
+"""
+
 
 @cache
 def mirror() -> str:
@@ -106,9 +119,29 @@ def base(release: int) -> Path:
     return cached(f"debian{release}", [_BASE, *arguments], lambda tree: build_step(_BASE, [tree, *arguments]))
 
 
+def python_layer() -> Path:
+    """A layer with `PYTHON`."""
+
+    def build(layer: Path) -> None:
+        prefix, link = Path(f"{layer}{_PYTHON_PREFIX}"), Path(f"{layer}{PYTHON}")
+        arguments = [f"--relocate-prefix={_PYTHON_PREFIX}", "--always-copy", f"python={_PYTHON_VERSION}"]
+        conda_create(prefix, ARCHITECTURES[platform.machine()], *arguments)
+        link.parent.mkdir()
+        link.symlink_to(f"{_PYTHON_PREFIX}/bin/{link.name}")
+        build_step(_PREPARE_PYTHON, [layer, prefix, link.name])
+
+    return cached("python", [_PYTHON_PREFIX, _PREPARE_PYTHON], build)
+
+
 def layers(release: int, packages: Iterable[str] = ()) -> str:
     """A Debian with these further packages, as the `lowerdir` of an overlay. Each set of packages has one layer."""
-    below, names = base(release), sorted(set(packages))
+    names = sorted(set(packages))
+    debian = _debian_layers(release, names)
+    return debian if BARE in names else f"{python_layer()}:{debian}"
+
+
+def _debian_layers(release: int, names: list[str]) -> str:
+    below = base(release)
     if not names:
         return str(below)
     script = _LAYER + "".join(
