@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.long
 
-SUBNET, PRINTER = "10.20.30.0/24", "10.20.30.20"
+SUBNET, PRINTER = "192.168.30.0/24", "192.168.30.20"
 
 
 class Home(NamedTuple):
@@ -44,7 +44,7 @@ def home(world: World) -> Iterator[Home]:
     vps = Node(fresh(world, "vps"), world.wireguard())
     nas, laptop = (Node(fresh(world, name), world.wireguard(), role="client") for name in ("nas", "laptop"))
     printer = world.host("printer")
-    plug(world, nas.host, "10.20.30.1/24")
+    plug(world, nas.host, "192.168.30.1/24")
     plug(world, printer, f"{PRINTER}/24")
     serve(printer)
     make_internet(world)
@@ -76,6 +76,8 @@ def test_a_path_is_the_one_that_its_source_reports_and_follows_the_mesh(browser:
     with opened(browser, home.api) as page:
         trace(page, "phone", "nas")
         page.locator("#path").get_by_text("No path from phone to nas").wait_for()
+        home.vps.cli_in_process("device", "disable", "phone")
+        page.locator("#path").get_by_text("phone is disabled").wait_for()
         trace(page, "laptop", "nas")
         page.locator("#path").get_by_text("laptop → vps → nas", exact=True).wait_for()
         wait_for("the path is direct", is_direct, 30)
@@ -102,6 +104,10 @@ def test_the_users_of_a_subnet_are_listed_and_named_before_they_lose_it(browser:
 
 
 def test_the_users_of_an_exit_node_are_named_and_then_report_its_loss(browser: Browser, home: Home) -> None:
+    with opened(browser, home.api) as page:
+        open_tab(page, "Routes")
+        # What vps has relayed for laptop is no use of its exit node.
+        page.get_by_text("Users of vps: nobody now.").wait_for()
     home.laptop.cli_in_process("exit", "use")
     wait_for("laptop reaches the internet", lambda: fetches(home.laptop, WEB_4), 30)
     with opened(browser, home.api) as page:
@@ -148,6 +154,10 @@ def test_a_member_that_refuses_or_is_offline_is_not_healthy_and_has_no_guessed_p
         page.locator("#path").get_by_text("No path from nas to laptop").wait_for()
         page.locator("#health").get_by_text("Other members: 2 unknown").wait_for()
         assert row(page, "laptop").locator(".mark.unhealthy").count() == 0
+        trace(page, "vps", "laptop")
+        page.locator("#path").get_by_text("No path from vps to laptop").wait_for()
+        home.laptop.start()
+        page.locator("#path").get_by_text("vps → laptop", exact=True).wait_for()
 
 
 def test_the_page_agrees_with_python_on_what_a_prefix_contains(browser: Browser, home: Home) -> None:
@@ -162,6 +172,19 @@ def test_the_page_agrees_with_python_on_what_a_prefix_contains(browser: Browser,
         script = "async (all) => { const m = await import('./prefixes.js'); return all.map((p) => m.contains(...p)); }"
         assert page.evaluate(script, list(map(list, pairs))) == [contains(*pair) for pair in pairs]
         assert page.evaluate(script, [["0.0.0.0/0", "internet"], ["::/0", "cafe"]]) == [False, False]
+
+
+def test_a_device_without_recent_handshakes_is_not_simply_online(browser: Browser, home: Home) -> None:
+    def as_if_switched_off(route: Route) -> None:
+        listed = route.fetch().json()
+        listed["statics"][0] |= {"presence": "online", "condition": "alive", "handshake_age": 7 * 60}
+        route.fulfill(json=listed)
+
+    with opened(browser, home.api) as page:
+        page.route("**/members", as_if_switched_off)
+        row(page, "phone").get_by_text("online, silent for 7 min").click()
+        page.locator("#detail").get_by_text("counts as online until about ten minutes after").wait_for()
+        page.unroute_all(behavior="ignoreErrors")
 
 
 def test_a_large_mesh_is_asked_only_on_request_and_few_at_a_time(browser: Browser, tmp_path: Path) -> None:

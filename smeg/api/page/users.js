@@ -1,7 +1,7 @@
 // Who uses an exit node or a subnet, and so would lose it. `row` is the row of the exit node or the subnet router.
 //
 // Its connection log has all who send packets, also members that cannot be asked. The members' reports and the
-// devices' configurations add those who are idle.
+// devices' configurations add those who are idle. Whoever neither source covers is named as unknown.
 
 import { readable } from "./names.js";
 import { contains } from "./prefixes.js";
@@ -21,8 +21,11 @@ function listed(names) {
   return sorted.slice(0, MAX_NAMES).join(", ") + more;
 }
 
+const otherMembers = (world, row) =>
+  rowsIn(world, row.mesh).filter((one) => one.role !== "phone" && !one.isOut && one.node !== row.node);
+
 function exitQuestions(world, row) {
-  const members = rowsIn(world, row.mesh).filter((one) => one.role !== "phone" && one !== row);
+  const members = otherMembers(world, row);
   const asked = members.filter((one) => one.self || members.length < MAX_ASKED_UNBIDDEN);
   const reports = asked.filter((one) => !obstacle(world, one)).map((one) => reportPath(one));
   return obstacle(world, row) ? reports : [connectionsPath(row), ...reports];
@@ -32,26 +35,48 @@ function exitQuestions(world, row) {
 function logOf(world, row) {
   const answer = world.answers.last(connectionsPath(row));
   const gap = obstacle(world, row) ?? (answer ? silence(row, answer) : `${readable(row.name)} has not answered yet`);
-  if (gap) return { gap, passed: [] };
-  const { connections, covers } = answer.value;
-  return { covers, passed: connections.filter(({ result }) => result === "allowed" || result === "unknown") };
+  if (gap) return { gap, passed: [], incomplete: [] };
+  const { connections, covers, incomplete } = answer.value;
+  const passed = connections.filter(({ result }) => result === "allowed" || result === "unknown");
+  return { covers, incomplete, passed };
+}
+
+// The names of the exit nodes that a member reports to use. Undefined if it has not answered.
+const exitsOf = (world, member) => world.answers.last(reportPath(member))?.value?.exit?.used;
+
+// The machines that are set to use an exit node, also through their peer or through another exit node.
+function dependents(world, row) {
+  const uses = (one, upstream) =>
+    one.role === "phone"
+      ? one.uses_exit && one.peer === upstream.node && !one.disabled
+      : exitsOf(world, one)?.includes(upstream.name);
+  const rows = rowsIn(world, row.mesh);
+  const found = new Set([row]);
+  // The loop also visits what it adds.
+  for (const upstream of found) for (const one of rows) if (uses(one, upstream)) found.add(one);
+  return [...found].filter((one) => one.node !== row.node);
 }
 
 function exitUsers(world, row) {
-  const { gap, passed } = logOf(world, row);
+  const { gap, passed, incomplete } = logOf(world, row);
   const senders = passed.filter((one) => one.to === "internet" && one.age <= RECENT).map((one) => one.from);
-  const isSetToUse = (one) =>
-    one.role === "phone"
-      ? one.uses_exit && one.peer === row.node && !one.disabled
-      : world.answers.last(reportPath(one))?.value?.exit?.used.includes(row.name);
-  const idle = rowsIn(world, row.mesh).filter(isSetToUse);
-  return { gap, names: listed([...senders, ...idle.map((one) => one.name)]) };
+  const silent = otherMembers(world, row).filter((one) => !exitsOf(world, one));
+  const users = [...senders, ...dependents(world, row).map((one) => one.name)];
+  return { gap, users, uncovered: [...incomplete, ...silent.map((one) => one.name)] };
+}
+
+// `sentence`, and another on those of the `uncovered` machines that are not known to be `users`.
+function withUnknown(sentence, users, uncovered) {
+  const known = new Set(users.map(readable));
+  const unknown = listed(uncovered.filter((name) => !known.has(readable(name))));
+  return unknown ? `${sentence} Whether ${unknown} would lose it is unknown.` : sentence;
 }
 
 // The users of an exit node in a few words, from answers that are at most about a minute old.
 export function exitUsersInWords(world, row) {
   for (const path of exitQuestions(world, row)) world.answers.recent(path, MAX_AGE, { inBackground: true });
-  const { gap, names } = exitUsers(world, row);
+  const { gap, users } = exitUsers(world, row);
+  const names = listed(users);
   if (gap) return names ? `${names}; others unknown` : `unknown: ${gap}`;
   return names || "nobody now";
 }
@@ -64,11 +89,11 @@ export async function lossesOf(client, world, row, { exit = false, prefixes = []
 
 async function exitLoss(world, row) {
   await Promise.all(exitQuestions(world, row).map((path) => world.answers.ask(path)));
-  const { gap, names } = exitUsers(world, row);
-  const name = readable(row.name);
+  const { gap, users, uncovered } = exitUsers(world, row);
+  const [name, names] = [readable(row.name), listed(users)];
   const loss = `${names} would lose internet access through ${name}.`;
   if (gap) return names ? `${loss} Whether others use it is unknown: ${gap}.` : `Who uses ${name} is unknown: ${gap}.`;
-  return names ? loss : `Nobody is using ${name} as an exit node now.`;
+  return withUnknown(names ? loss : `No user of the exit node ${name} was found.`, users, uncovered);
 }
 
 async function subnetLosses(client, world, row, prefixes) {
@@ -79,12 +104,12 @@ async function subnetLosses(client, world, row, prefixes) {
   const inMesh = shares.filter((share) => share.mesh === world.meshName(row.mesh));
   const lost = inMesh.filter((share) => share.node === row.node && networksOf(share).some(isRevoked));
   if (lost.length && !obstacle(world, row)) await world.answers.ask(connectionsPath(row));
-  const { gap, passed, covers } = logOf(world, row);
+  const { gap, passed, covers, incomplete } = logOf(world, row);
   return lost.map((share) => {
     if (gap) return `Who uses ${share.network} is unknown: ${gap}.`;
-    const names = listed(passed.filter((one) => isIn(networksOf(share), one.to)).map((one) => one.from));
+    const users = passed.filter((one) => isIn(networksOf(share), one.to)).map((one) => one.from);
     const through = `${share.network} through ${readable(row.name)}`;
-    if (names) return `${names} would lose ${through}.`;
-    return `Nobody has used ${through} in the last ${age(Math.max(1, covers))}.`;
+    const unused = `No connection to ${through} was recorded in the last ${age(Math.max(1, covers))}.`;
+    return withUnknown(users.length ? `${listed(users)} would lose ${through}.` : unused, users, incomplete);
   });
 }
