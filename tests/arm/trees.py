@@ -1,4 +1,4 @@
-"""Debian 13 for arm64 and armhf, and its arm64 kernel. The packages are configured in qemu-user."""
+"""Debian 13 and its kernel for arm64, and Debian 14 for armhf. The packages are configured in qemu-user."""
 
 from __future__ import annotations
 
@@ -12,9 +12,11 @@ from tests.machines import packages
 from tests.machines.trees import KEYRING, RELEASES, mirror
 
 RELEASE = 13
+_SUITES = {"arm64": RELEASES[RELEASE], "armhf": "forky"}
+"""Neither Debian 13 nor conda-forge has Python 3.14 for armhf."""
 STEP_SECONDS = 2 * 3600
 _COMMON = "systemd-sysv,udev,kmod,dbus,iproute2,iputils-ping,nftables,openssh-server"
-_PACKAGES = {"arm64": f"{_COMMON},systemd-resolved", "armhf": f"{_COMMON},python3,ca-certificates"}
+_PACKAGES = {"arm64": f"{_COMMON},systemd-resolved", "armhf": f"{_COMMON},python3,python3.14,ca-certificates"}
 """Like Raspberry Pi OS, the armhf system has Python, and no systemd-resolved. It has no build tools."""
 
 # Since Linux 6.7, a user namespace can have its own binfmt_misc. So the host's settings stay as they are.
@@ -100,7 +102,7 @@ def _unpack_emulators(folder: Path) -> None:
 
 
 def _arguments(architecture: str, variant: str, names: str) -> list[str]:
-    suite = RELEASES[RELEASE]
+    suite = _SUITES[architecture]
     source = f"deb [signed-by={KEYRING}] {mirror()} {suite} main"
     return [suite, source, f"--arch={architecture}", f"--variant={variant}", f"--include={names}"]
 

@@ -60,13 +60,12 @@ def new_laptop_and_server(bed: Bed) -> tuple[Machine, Machine]:
     serve_index(bed)
     use_index(laptop, web)
     clone(laptop)
-    preinstall(web, "python3 ca-certificates")
     return laptop, web
 
 
 def test_two_commands_on_a_laptop_lead_to_a_ping_of_a_server(bed: Bed) -> None:
     laptop, web = new_laptop_and_server(bed)
-    assert not web.succeeds("python3 -m ensurepip --version || which cc || which make || which nft")
+    assert not web.succeeds("which python3 || which cc || which make || which nft")
     block, *_ = recipes("README.md")["Start"]
 
     with timed("from the clone to the first ping"):

@@ -16,6 +16,7 @@ from tests.machines.index import serve_index, use_index
 from tests.machines.logins import WITH_SSH, answer_to, at_terminal, boot_laptop, boot_new_laptop, boot_server, members
 from tests.machines.machine import Machine
 from tests.machines.newer_version import CUTS_THE_MESH_OFF, FAULT, NEWER, OBEYS_FAULT, running_version
+from tests.machines.trees import PYTHON
 from tests.machines.user import wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost
 from tests.released import installation
@@ -112,6 +113,11 @@ def test_an_installation_from_sources_upgrades_another_without_an_option_also_af
     answer_to(laptop, f"sudo smeg-cli add root@{web.address}")
 
     with no_ping_lost(laptop, web):
+        web.run(f"mv {PYTHON} /srv/python")
+        (refused,) = answer_to(laptop, "sudo smeg-cli upgrade --all", status=1)["members"]
+        assert "Python 3.14 is not installed" in refused["detail"]
+        web.run(f"mv /srv/python {PYTHON}")
+
         with at_terminal(laptop, "sudo smeg-cli upgrade web") as terminal:
             terminal.type_after("making an environment", "\x03")
             assert terminal.exit_status() == 130
