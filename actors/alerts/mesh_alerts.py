@@ -20,6 +20,7 @@ from smeg.model.alerts.formats import heartbeat_monitor
 from smeg.model.alerts.subscription import DEFAULT_DELAY, SavedAlerts, Subscription, selector
 from smeg.model.alerts.webhook import Attempt, webhook_url
 from smeg.model.storage.damage import Damage
+from smeg.problems.daemon import NOTIFY_FAILED
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 
@@ -206,4 +207,5 @@ def _selectors(field: str, texts: Iterable[str]) -> tuple[str, ...]:
 
 
 def _test_failure(attempt: Attempt) -> Problem:
-    return Problem(TEST_FAILED, f"the test message failed: {attempt.error}", "check the URL; nothing was changed")
+    remedy = NOTIFY_FAILED.hint("blocked") if attempt.is_blocked else "check the URL"
+    return Problem(TEST_FAILED, f"the test message failed: {attempt.error}", f"{remedy}; nothing was changed")

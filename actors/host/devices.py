@@ -105,7 +105,7 @@ def blocked_problem(layout: Layout) -> Problem | None:
         blocked = _why_blocked(layout, mesh)
         if blocked:
             why, remedy = blocked
-            message = f"devices with --exit reach the mesh through this peer, but not the internet: {why}"
+            message = f"devices that use this peer as an exit node reach the mesh, but not the internet: {why}"
             return DEVICE_EXIT_BLOCKED.problem(message, remedy)
     return None
 

@@ -290,7 +290,7 @@ def _warnings(access: Access, rules: Rules) -> Diagnostics:
             if name in services:
                 found.append((rule.line, f"{name}: a service opens no connections; its providers do"))
             elif sources and not sources & access.initiators:
-                message = f"{name}: machines there cannot open connections to members, unless it is shared --both-ways"
+                message = f"{name}: machines there cannot open connections to members, unless it is shared both ways"
                 found.append((rule.line, message))
 
     for name, line in rules.lines.items():

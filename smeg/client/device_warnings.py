@@ -151,7 +151,7 @@ def _routing_notes(plan: FilePlan) -> Iterator[str]:
 def _dns_notes(plan: FilePlan) -> Iterator[str]:
     if plan.dns_servers[:1] != (MESH_DNS,):
         example = f"{plan.peer['name']}.{plan.peer['domain']}"
-        yield f"with this --dns the device cannot resolve the mesh's names, such as {example}"
+        yield f"with --dns as given, the device cannot resolve the mesh's names, such as {example}"
     elif plan.host["runs_dns_server"] and not plan.host["has_device_dns"]:
         yield (
             "a DNS server listens on port 53 of this host, but devices use the servers in /etc/resolv.conf; to use "

@@ -76,7 +76,7 @@ def _connect_by_present_routes(endpoint: Endpoint, route: Route) -> socket.socke
 
 
 def _blocked_error() -> LocalError:
-    return LocalError("blocked", "the kill switch is blocking, and the webhook was not added with --direct")
+    return LocalError("blocked", "the kill switch is blocking, and the webhook is not set to bypass it")
 
 
 def _is_routed_into_mesh(endpoint: Endpoint, route: Route) -> bool:

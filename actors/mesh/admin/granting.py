@@ -232,7 +232,7 @@ def _check_device_end(
     """Yields warnings. Raises `LocalError` if the device cannot have this end."""
     hint = f"on its peer, give it a new file with `smeg-cli device renew {device.name} --expires never`"
     if device.details is None:
-        raise LocalError("bad-argument", f"{device.name} is from `export --static`, so it cannot have an expiry", hint)
+        raise LocalError("bad-argument", f"{device.name} is a static export, so it cannot have an expiry", hint)
     if device.expires < (restriction.ends or NEVER):
         message = f"the file of {device.name} expires on {utc_text(device.expires)}, and cannot be extended"
         raise LocalError("bad-argument", message, hint)

@@ -276,7 +276,7 @@ class DeviceCommands:
         self, device: Device, arguments: commands.SwitchDeviceRequest, disabled: bool
     ) -> Change[SwitchedDevice]:
         if device.details is None:
-            message = f"{device.name} is from `export --static`, so it cannot be disabled or enabled"
+            message = f"{device.name} is a static export, so it cannot be disabled or enabled"
             raise LocalError("bad-argument", message, f"give it a new file with `smeg-cli device renew {device.name}`")
 
         details = device.details.with_disabled(disabled)

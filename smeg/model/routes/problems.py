@@ -123,6 +123,6 @@ def exit_gone(name: str, blocks_ipv4: bool, blocks_devices: bool = False) -> Pro
     traffic = "Traffic" if blocks_ipv4 else "IPv6 traffic"
     message = f"{traffic} to the internet is blocked by the kill switch, because {why}"
     if blocks_devices:
-        also = "this also blocks the DNS queries of this peer's devices to the internet, even without --exit"
+        also = "this also blocks the DNS queries of this peer's devices to the internet, even if they use no exit node"
         return exits.EXIT_UNAVAILABLE.problem(f"{message}; {also}", "devices")
     return exits.EXIT_UNAVAILABLE.problem(message)
