@@ -1,4 +1,5 @@
-"""The web UI finishes the jobs that it begins: services, alerts, DNS records and the permissions of subnets."""
+"""The web UI finishes the jobs that it begins: services, alerts, DNS records and the permissions of subnets and
+exit nodes."""
 
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from threading import Thread
@@ -202,6 +203,32 @@ def test_a_huge_subnet_asks_first_and_permissions_end_in_routes(page, home):
     press(page, "Revoke")
     wait_for_message(page, f"cy may no longer share {lan}")
     assert prefixes() == []
+
+
+def test_the_permission_of_an_exit_node_ends_in_routes_whether_it_is_used_or_not(page, home):
+    ada, cy, _ = home
+
+    def may_be_exit(daemon):
+        return daemon.members("home")["cy"]["rights"]["exit"]
+
+    open_tab(page, "Routes")
+    ada.does("grant", "cy", "--exit")
+    press_in_row(page, "be an exit node", "Revoke…")
+    page.get_by_role("dialog").get_by_text("cy is not using this permission now").wait_for()
+    press(page, "Revoke")
+    wait_for_message(page, "cy may no longer be an exit node")
+    assert not may_be_exit(ada)
+    wait_for_value("cy has lost the permission", lambda: may_be_exit(cy), False, 20)
+
+    ada.does("grant", "cy", "--exit")
+    wait_for_value("cy has the permission", lambda: may_be_exit(cy), True, 20)
+    cy.does("exit", "offer")
+    press_in_row(page, "Use on ada", "Revoke…")
+    page.get_by_role("dialog").get_by_text("Who uses cy is unknown").wait_for()
+    press(page, "Revoke")
+    wait_for_words(page, "smeg-cli exit offer --stop")
+    assert not may_be_exit(ada)
+    cy.does("exit", "offer", "--stop")
 
 
 def test_typed_text_survives_a_change_of_tab(page):

@@ -1,10 +1,12 @@
-// Chooses the exit node of this machine, and adds exit nodes.
+// Chooses the exit node of this machine, and adds and revokes exit nodes.
 
 import { form, requestButton } from "./dialog.js";
 import { exitOptions, useExit } from "./exit_options.js";
 import { table } from "./lookups.js";
 import { allowAndShowCommand, machineField } from "./other_machine.js";
 import { card, empty, hint, liveList } from "./panel.js";
+import { exitPermissions, furtherPermissions, revokeButtonFor } from "./permissions.js";
+import { reportPath } from "./questions.js";
 import { exitUsersInWords } from "./users.js";
 import { clock, h, stateWord } from "./words.js";
 
@@ -15,19 +17,29 @@ export function exitCards(context) {
   const options = exitOptions(context);
   const list = liveList((data) => exitList(context, options, ...data));
   const offer = offerForm(context);
+  let lastUsed = null;
+  // This machine's last report says which exit nodes it uses, so a new choice outdates it.
+  const followOwnUse = ({ exits }) => {
+    const used = exits.flatMap((exit) => (exit.used ? exit.node : [])).join();
+    if (used !== lastUsed) for (const row of ownRows(context.world)) context.world.answers.ask(reportPath(row));
+    lastUsed = used;
+  };
   return {
     parts: [card("Exit nodes", hint(ABOUT), list.element), card("Add an exit node", offer.element)],
     async refresh() {
       offer.refresh();
       const present = await context.client.get("/exits");
+      followOwnUse(present);
       const users = present.exits.map((exit) => usersOf(context.world, exit));
-      const ownExits = [...(context.world.self?.rows.values() ?? [])].filter((row) => row.exit);
+      const ownExits = ownRows(context.world).filter((row) => row.exit);
       const ownUsers = ownExits.map((row) => exitUsersInWords(context.world, row));
       options.show(present);
-      list.show([present, context.world.ownName, users, ownUsers]);
+      list.show([present, context.world.ownName, users, ownUsers, exitPermissions(context.world)]);
     },
   };
 }
+
+const ownRows = (world) => [...(world.self?.rows.values() ?? [])];
 
 function usersOf(world, exit) {
   const mesh = world.meshes.find(({ name }) => name === exit.mesh);
@@ -40,7 +52,8 @@ function outcome(own, name, { problem, notes }) {
   return [`The internet traffic of ${own} goes through ${name}`, ...notes.map((note) => note.message)].join(", but ");
 }
 
-function exitList({ client, changed }, options, present, own, users, ownUsers) {
+function exitList(context, options, present, own, users, ownUsers, permissions) {
+  const { client, changed } = context;
   const { uses, offers, paused_until: pausedUntil, exits, withheld, exceptions } = present;
   const isSet = Boolean(uses || pausedUntil);
   const stop = (label, path, message, kind) =>
@@ -56,6 +69,7 @@ function exitList({ client, changed }, options, present, own, users, ownUsers) {
       () => useExit(client, { node, ...options.values() }),
       (result) => changed(outcome(own, name, result)),
     );
+  const revoke = (exit) => revokeButtonFor(context, exit, permissions);
   const rows = exits.map((row, at) => ({ ...row, state: stateWord(row.state), IPv4: row.ipv4, users: users[at] }));
   const hasOthers = exits.some((row) => row.state !== "self");
   const buttons = [
@@ -66,11 +80,12 @@ function exitList({ client, changed }, options, present, own, users, ownUsers) {
   return [
     rows.length
       ? table(rows, [["name", "Machine"], "mesh", ["state", "Status"], "IPv4", ["users", "Used by"]], (row) =>
-          row.state === stateWord("self") ? null : use(row),
+          row.state === stateWord("self") ? null : h("div", { class: "beside" }, use(row), revoke(row)),
         )
       : empty(offers ? `${own} is set up as an exit node. No other member is one.` : "No exit nodes yet."),
     ownUsers.map((words) => h("p", {}, `Users of ${own}: ${words}.`)),
-    withheld.length ? [h("p", {}, "Currently not advertised:"), table(withheld, ["name", "mesh", "reason"])] : null,
+    withheld.length && [h("p", {}, "Currently not advertised:"), table(withheld, ["name", "mesh", "reason"], revoke)],
+    furtherPermissions(context, [...exits, ...withheld], permissions),
     hasOthers && options.fields,
     rows.length && hint(`The choice applies only to ${own}. On another machine, run \`sudo smeg-cli exit use NAME\`.`),
     exceptions.length &&

@@ -5,7 +5,7 @@ import { table } from "./lookups.js";
 import { allowAndShowCommand, machineField } from "./other_machine.js";
 import { card, empty, hint, liveList } from "./panel.js";
 import { serviceCards } from "./services.js";
-import { furtherPermissions, permissionsIn, stopButton } from "./subnet_permissions.js";
+import { furtherPermissions, stopButton, subnetPermissions } from "./permissions.js";
 import { capitalized, h, stateWord } from "./words.js";
 
 const ABOUT = "A subnet router connects the mesh to a LAN whose machines do not run smegmesh.";
@@ -35,7 +35,7 @@ export function shareCards(context) {
     async refresh() {
       sharing.refresh();
       const answer = await context.client.get("/shares");
-      list.show([answer, permissionsIn(context.world)]);
+      list.show([answer, subnetPermissions(context.world)]);
       services.show(answer.service_addresses);
     },
   };
