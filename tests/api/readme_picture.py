@@ -6,7 +6,6 @@ The daemons and tunnels are real, and each machine is a network namespace. It ne
 from __future__ import annotations
 
 import shlex
-import shutil
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -15,6 +14,7 @@ from playwright.sync_api import sync_playwright
 from scenarios.real.hosts import Host, World
 from tests.api.api_service import Service
 from tests.api.pages import choose, opened
+from tests.conftest import CHROMIUM
 from tests.daemons.machines import Machines, make_public, serve_names, use_resolver
 from tests.daemons.natted import Nat
 from tests.daemons.phones import Phone
@@ -69,7 +69,7 @@ def take_picture(host: Host, folder: Path) -> None:
     wait_for("smeg-api serves", lambda: "serving:" in log.read_text(), 30)
     api = Service(PORT, (host.folder / "api.token").read_text().strip())
     launcher = folder / "chromium"
-    launcher.write_text(f'#!/bin/sh\nexec {shlex.join(host.command_line([shutil.which("chromium") or "chrome"]))} "$@"')
+    launcher.write_text(f'#!/bin/sh\nexec {shlex.join(host.command_line([CHROMIUM or "chromium"]))} "$@"')
     launcher.chmod(0o700)
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=launcher, args=["--no-sandbox"])

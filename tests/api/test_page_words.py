@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from smeg.problems.catalogue import KINDS
 from tests.api.api_service import api_service
 from tests.api.pages import choose, open_rules, open_tab, opened, press, rules_text
 from tests.helpers.loopback import daemon_factory, form_mesh
@@ -85,6 +86,24 @@ def test_an_error_of_a_devices_file_names_its_field_and_not_the_option(api):
     status, answer = api.ask("POST", "/api/v2/meshes/home/device-files", {"name": "phone", "endpoint": "a b"})
     assert (status, list(answer["error"]["fields"])) == (400, ["endpoint"])
     assert not FOREIGN.search(answer["error"]["fields"]["endpoint"])
+
+
+def test_the_remarks_on_a_devices_file_name_the_fields_of_its_form(page):
+    page.locator("#add-phone").click()
+    dialog = page.get_by_role("dialog")
+    dialog.locator("[name=name]").fill("tablet")
+    dialog.get_by_text("host name with the field 'Endpoint'").wait_for()
+    dialog.get_by_text("Subnets, DNS and MTU").click()
+    dialog.locator("[name=dns]").fill("none")
+    press(page, "Add")
+    dialog.get_by_text("with the field 'DNS servers'").wait_for()
+    assert not FOREIGN.search(dialog.inner_text())
+
+
+def test_the_web_uis_own_hints_are_for_problems_that_exist_and_name_no_command(page):
+    hints = page.evaluate("import('./problem_words.js').then((module) => module.HINTS)")
+    assert hints.keys() <= KINDS.keys()
+    assert not FOREIGN.search(" ".join(hints.values()))
 
 
 def test_a_token_with_a_typographic_dash_is_called_invalid(browser, api):

@@ -2,6 +2,7 @@
 // one line.
 
 import { button } from "./panel.js";
+import { problemInPageWords } from "./problem_words.js";
 import { byId, clock, commands, h, plural } from "./words.js";
 
 // The codes of problems and notes about members, each with the statuses of these members.
@@ -46,8 +47,8 @@ export function showAttention({ problems, notes, meshes }, { showStates, showRul
         button("Keep or roll back…", () => showRules(mesh)),
       ),
     ),
-    ...problems.map((problem) => row("problem", problem, showThem(problem))),
-    ...outages.map((outage) => row("outage", outage, showThem(outage))),
+    ...problems.map((problem) => row("problem", problemInPageWords(problem), showThem(problem))),
+    ...outages.map((outage) => row("outage", problemInPageWords(outage), showThem(outage))),
   );
   const others = notes.filter(({ code }) => code !== TRIAL && !OUTAGES.includes(code));
   const gist = h("span", {}, commands(others.map((note) => note.message).join(" · ")));
@@ -55,7 +56,7 @@ export function showAttention({ problems, notes, meshes }, { showStates, showRul
   byId("notes")
     .querySelector("summary")
     .replaceChildren(h("b", {}, plural(others.length, "note")), " ", gist);
-  byId("notes").lastElementChild.replaceChildren(...others.map((note) => row("note", note)));
+  byId("notes").lastElementChild.replaceChildren(...others.map((note) => row("note", problemInPageWords(note))));
 }
 
 const trial = ({ name, rules_trial_until: until }) => ({

@@ -1,8 +1,8 @@
 // Adds or renews a phone or a computer with the WireGuard app, and shows its files.
 
 import { accessFields, expiryWords, tagsInput } from "./access.js";
+import { remarkInPageWords } from "./device_words.js";
 import { askAtEscape, choice, field, meshField, open, secret } from "./dialog.js";
-import { withPageHint } from "./guests.js";
 import { readable } from "./names.js";
 import { commands, errorText, h, splitWords } from "./words.js";
 
@@ -86,7 +86,7 @@ function fileForm(client, world, firstMesh, device, tags = tagsInput()) {
     peer.value = id ?? known.peer ?? world.self?.id;
     for (const option of spare.options) option.hidden = option.value === peer.value;
     endpoint.placeholder = known.endpoint ?? "";
-    warning.replaceChildren(...commands(known.warning));
+    warning.replaceChildren(...commands(remarkInPageWords(known.warning)));
     showWarning();
   };
   const chooseMesh = (mesh) => {
@@ -180,7 +180,7 @@ function showFile(made, title, isSpare = false) {
     h("p", {}, "Its DNS name is ", h("code", {}, readable(made.dns_name)), "."),
     made.ends ? h("p", {}, `Its access ${expiryWords(made.ends)}.`) : null,
     ...made.remarks.map((remark) =>
-      h("p", { class: made.warnings.includes(remark) ? "caution" : "hint" }, commands(readable(withPageHint(remark)))),
+      h("p", { class: made.warnings.includes(remark) ? "caution" : "hint" }, commands(remarkInPageWords(remark))),
     ),
   ];
   const heading = isSpare ? readable(`The spare tunnel of ${made.name}, through ${made.spare}`) : title;

@@ -2,7 +2,7 @@
 // name options, commands and routes.
 
 const NOT_RUNNING = ["smeg-node is not running on the machine that serves this web UI", "it has to be started there"];
-const BY_REACH = "set 'May reach' under 'Add a person' in the tab People";
+export const BY_REACH = "set 'May reach' under 'Add a person' in the tab People";
 
 // For each code: a message in place of the API's, or null, and a hint.
 const WORDS = {

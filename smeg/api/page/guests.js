@@ -14,10 +14,6 @@ const KINDS = [
   ["member", "Whatever the access rules allow"],
 ];
 
-// For the hint of the warning `no-rules`, which a device has only as text.
-export const withPageHint = (text) =>
-  text.replace(/to limit a guest, .*/, "to limit a guest, set 'May reach' under 'Add a person' in the tab People");
-
 // `fields` go into a form, and `progress` at its end. `submit(body, create)` calls `create` with the request for an
 // invitation or a device.
 export function guestFields(client, world, mesh) {
