@@ -14,6 +14,7 @@ const ABOUT_MEMBERS = {
 // These leave the serving machine healthy, so they are notes. But something in the mesh has failed.
 export const OUTAGES = [
   "alone",
+  "containers-no-resolver",
   "exit-avoided",
   "member-without-tunnels",
   "no-provider",
@@ -25,6 +26,7 @@ export const OUTAGES = [
   "public-dns-unusable",
   "subnet-hosts-silent",
   "subnet-router-impaired",
+  "upstream-unusable",
 ];
 // This note has its time in UTC, and a command as its hint. The banner has the local time and a button instead.
 const TRIAL = "rules-on-trial";
