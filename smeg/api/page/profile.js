@@ -9,7 +9,7 @@ import { h } from "./words.js";
 
 // The name of a service becomes a part of a path, where "/" or "#" would mean something else.
 const SERVICE = { pattern: "[A-Za-z0-9\\-]+", title: "Letters, digits and hyphens" };
-const NAME = /^(?!-)[\p{L}\p{M}\p{Nd}-]+(?<!-)$/u;
+const NAME = /^(?!-|.*-$)[\p{L}\p{M}\p{Nd}-]+$/u;
 
 // Each machine decides its own name, so for another machine this only shows the command.
 export function rename(client, world, node, changed) {
