@@ -14,8 +14,8 @@ NO_BACKEND = ProblemKind(
     "install wireguard-go or boringtun, or set wireguardProgram; or, with `backend: auto`, use a kernel with WireGuard",
     tun="run `modprobe tun`; or give a container /dev/net/tun, as `smeg-cli manual docker` shows; "
     "`smeg-cli up --userspace` works without it",
-    netstack="install a release; or install Go 1.24 or later, with which `smeg-cli up --userspace` builds it",
-    build="the build needs Go 1.24 or later, and downloads modules from GOPROXY; a release needs no build",
+    netstack="install a release; or install Go 1.27 or later, with which `smeg-cli up --userspace` builds it",
+    build="the build needs Go 1.27 or later, and downloads modules from GOPROXY; a release needs no build",
     closed_tun="if this is a container, run `chmod 666 /dev/net/tun` on its host, and allow the container that device",
     start="run `sudo {program} -f test0` to see why the program does not start",
 )
@@ -24,7 +24,7 @@ NETSTACK_OUTDATED = ProblemKind(
     Severity.NOTE,
     Scope.MACHINE,
     "With userspace networking, the helper `smeg-netstack` was built for another version of smegmesh.",
-    "run `smeg-cli service restart`, which builds a new one with Go 1.24 or later; or install a release",
+    "run `smeg-cli service restart`, which builds a new one with Go 1.27 or later; or install a release",
 )
 NO_PERMISSION = ProblemKind(
     "no-permission",

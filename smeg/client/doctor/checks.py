@@ -138,7 +138,7 @@ def _tun_fault(facts: Facts) -> str:
 def _slow_wireguard_go(facts: Facts) -> Iterable[Finding]:
     slow_version, has_faster = facts.slow_wireguard_go
     if slow_version:
-        steps = [] if has_faster else [f"install a newer one, for example with Go 1.21 or later: `{INSTALL_NEWEST}`"]
+        steps = [] if has_faster else [f"install a newer one, for example with Go 1.27 or later: `{INSTALL_NEWEST}`"]
         # wireguard-go keeps running during a restart of smeg-node, so that no packet is lost.
         if facts.daemon is not None:
             steps.append("stop smeg-node and start it, because a restart keeps the old one")

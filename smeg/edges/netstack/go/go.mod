@@ -1,6 +1,6 @@
 module smegmesh/netstack
 
-go 1.24.0
+go 1.27
 
 tool golang.zx2c4.com/wireguard
 
@@ -10,10 +10,10 @@ require (
 )
 
 require (
-	github.com/google/btree v1.1.2 // indirect
-	golang.org/x/crypto v0.37.0 // indirect
-	golang.org/x/net v0.39.0 // indirect
-	golang.org/x/sys v0.32.0 // indirect
-	golang.org/x/time v0.7.0 // indirect
+	github.com/google/btree v1.1.3 // indirect
+	golang.org/x/crypto v0.62.0 // indirect
+	golang.org/x/net v0.65.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
+	golang.org/x/time v0.16.0 // indirect
 	golang.zx2c4.com/wintun v0.0.0-20230126152724-0fa3db229ce2 // indirect
 )

@@ -89,8 +89,7 @@ func withJSON[T any](text string, use func(*T) error) error {
 }
 
 func errorNumber(err error) int64 {
-	var failure *device.IPCError
-	if errors.As(err, &failure) {
+	if failure, ok := errors.AsType[*device.IPCError](err); ok {
 		return failure.ErrorCode()
 	} else if err != nil {
 		log.Print(err)
