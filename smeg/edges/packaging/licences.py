@@ -56,7 +56,8 @@ def python_components(folder: Path) -> Iterator[Component]:
 
 def go_components(tools: Tools, program: str, *others: str) -> Iterator[Component]:
     """The modules of a program, and Go's own library, which is a part of every program."""
-    yield from conda_components(tools.folder, {"bin/go"})
+    go_version, go_root = tools.go("env", "GOVERSION", "GOROOT").splitlines()
+    yield Component("go", go_version.removeprefix("go"), "Go module", "BSD-3-Clause", [Path(go_root, "LICENSE")])
     template = "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}"
     listed = tools.go("list", "-buildvcs=false", "-deps", "-f", template, program, *others)
     for line in sorted(set(listed.splitlines())):

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import re
+import shlex
 import shutil
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from click import ClickException
+
 from smeg.edges.packaging import licences
 from smeg.edges.packaging.folder import compile_modules
 from smeg.edges.packaging.packages import INSTALL_DIR
 from smeg.edges.packaging.running import GO_MODULE, LOCKS, PACKAGING
-from smeg.edges.packaging.tools import PYTHON, REQUIREMENTS, Architecture, Tools, conda_create
+from smeg.edges.packaging.tools import GLIBC, PYTHON, REQUIREMENTS, Architecture, Tools, conda_create
 
 WIREGUARD = "golang.zx2c4.com/wireguard"
 _STDLIB = f"lib/python{PYTHON}"
@@ -29,11 +32,6 @@ def runtime(tools: Tools, arch: Architecture) -> Path:
     return tools.cached(f"runtime-{arch.name}", inputs, partial(_build, tools, arch))
 
 
-def wheel_options(arch: Architecture) -> list[str]:
-    """The options with which uv takes only wheels that run with glibc 2.28."""
-    return ["--only-binary=:all:", f"--python-platform={arch.name}-manylinux_2_28"]
-
-
 def _build(tools: Tools, arch: Architecture, folder: Path) -> None:
     with TemporaryDirectory(dir=folder.parent) as work:
         conda = Path(work, "conda")
@@ -44,7 +42,7 @@ def _build(tools: Tools, arch: Architecture, folder: Path) -> None:
         (folder / "bin").mkdir()
         python = folder / "bin/python3"
         shutil.copy(conda / "bin/python3", python)
-        tools.pip("install", "--prefix", folder, "--require-hashes", "-r", REQUIREMENTS, *wheel_options(arch))
+        _install_packages(tools, arch, conda, folder)
         libraries = _copy_libraries(tools, conda, folder)
         tools.llvm("strip", "--strip-unneeded", python, *libraries, *folder.glob(f"{_STDLIB}/lib-dynload/*.so"))
         for name, source in (("wireguard-go", WIREGUARD), ("smeg-netstack", ".")):
@@ -67,15 +65,44 @@ def _build(tools: Tools, arch: Architecture, folder: Path) -> None:
     compile_modules(tools.python, folder, folder / _STDLIB)
 
 
+def _install_packages(tools: Tools, arch: Architecture, conda: Path, folder: Path) -> None:
+    """Install the locked wheels. immutables has none for this Python, so it is cross-compiled."""
+    wheels = ["--only-binary=:all:", f"--python-platform={arch.name}-manylinux_{GLIBC.replace('.', '_')}"]
+    # Build isolation would fetch an unlocked setuptools, and uv's cache may have a wheel from another compiler.
+    compiled = ["--no-binary=immutables", "--no-build-isolation", "--no-cache"]
+    gcc = shlex.quote(str(tools.gcc(arch)))
+    cross_compiling = {
+        "CC": gcc,
+        "CFLAGS": shlex.join(["-O2", "-DNDEBUG", "-fno-strict-overflow", f"-I{conda}/include/python{PYTHON}"]),
+        "CPPFLAGS": "",
+        # conda's own specs add an RPATH into the folder of the tools.
+        "LDSHARED": f"{gcc} -shared -specs=builtin.specs",
+        "LDFLAGS": "-s",
+        "SETUPTOOLS_EXT_SUFFIX": f".cpython-{PYTHON.replace('.', '')}-{arch.name}-linux-gnu.so",
+        "_PYTHON_HOST_PLATFORM": f"linux-{arch.name}",
+    }
+    locked = ["--require-hashes", "-r", str(REQUIREMENTS)]
+    tools.pip("install", "--prefix", folder, *locked, *wheels, *compiled, **cross_compiling)
+
+
 def _copy_libraries(tools: Tools, conda: Path, folder: Path) -> list[Path]:
     """Copy the transitive DT_NEEDED libraries of the folder's binaries. Python's RPATH also covers its extensions."""
     copied: list[Path] = []
     binaries = [folder / "bin/python3", *folder.rglob("*.so"), *folder.rglob("*.so.*")]
     while binaries:
-        needed = set(re.findall(r"\(NEEDED\).*\[(.+)\]", tools.llvm("readelf", "--dynamic", *binaries)))
+        dynamic_sections = tools.llvm("readelf", "--dynamic", *binaries)
+        _refuse_foreign_search_paths(dynamic_sections)
+        needed = set(re.findall(r"\(NEEDED\).*\[(.+)\]", dynamic_sections))
         wanted = [folder / "lib" / name for name in sorted(needed) if (conda / "lib" / name).exists()]
         binaries = [library for library in wanted if library not in copied]
         for library in binaries:
             shutil.copy(conda / "lib" / library.name, library)
         copied += binaries
     return copied
+
+
+def _refuse_foreign_search_paths(dynamic_sections: str) -> None:
+    """Whoever can create such a folder on a host could have the daemon load their code."""
+    for search_path in re.findall(r"\((?:RPATH|RUNPATH)\).*\[(.+)\]", dynamic_sections):
+        if not all(folder.startswith("$ORIGIN") for folder in search_path.split(":")):
+            raise ClickException(f"a binary would load libraries from outside the release: {search_path}")

@@ -1,4 +1,4 @@
-"""Provides the pinned build toolchain (Python, uv, Go, LLVM, nfpm), mostly from conda-forge via micromamba."""
+"""Provides the pinned build toolchain (Python, uv, Go, GCC, LLVM, nfpm), mostly from conda-forge via micromamba."""
 
 from __future__ import annotations
 
@@ -15,11 +15,15 @@ from click import ClickException
 
 from smeg.edges.packaging.running import GO_MODULE, LOCKS, run
 
-PYTHON = "3.13"
-"""The version of Python in a release. The package immutables has no wheel for a later version."""
+PYTHON = "3.14"
+"""The version of Python in a release. The package orjson has no wheel for a later version."""
+GLIBC = "2.28"
+"""The oldest version with which a release runs."""
 REQUIREMENTS = LOCKS / "requirements.txt"
 TOOLS_LOCK = LOCKS / "tools.txt"
-_NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3"
+GO_LOCK = LOCKS / "go.txt"
+"""Its last line names the Go toolchain. conda-forge's Go, which may be older, only downloads and verifies that one."""
+_NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2"
 
 
 @dataclass(frozen=True)
@@ -87,8 +91,13 @@ class Tools:
         """Run one of LLVM's binutils, which handle the binaries of all architectures."""
         return run(self.folder / f"bin/llvm-{program}", *arguments)
 
+    def gcc(self, arch: Architecture) -> Path:
+        """The C compiler whose output runs on `arch` with `GLIBC`."""
+        return self.folder / f"bin/{arch.name}-conda-linux-gnu-gcc"
+
     def go(self, *arguments: str | Path, arch: Architecture = BUILD_HOST, **environment: str) -> str:
-        settings = {"CGO_ENABLED": "0", "GOTOOLCHAIN": "local", "GOROOT": "", "GOWORK": "off", "GOARCH": arch.go}
+        toolchain = GO_LOCK.read_text().splitlines()[-1]
+        settings = {"CGO_ENABLED": "0", "GOTOOLCHAIN": toolchain, "GOROOT": "", "GOWORK": "off", "GOARCH": arch.go}
         return run(self.folder / "bin/go", *arguments, cwd=GO_MODULE, **settings, **environment)
 
     def pip(self, *arguments: str | Path, **environment: str) -> str:
