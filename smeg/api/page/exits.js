@@ -21,7 +21,7 @@ export function exitCards(context) {
   // This machine's last report says which exit nodes it uses, so a new choice outdates it.
   const followOwnUse = ({ exits }) => {
     const used = exits.flatMap((exit) => (exit.used ? exit.node : [])).join();
-    if (used !== lastUsed) for (const row of ownRows(context.world)) context.world.answers.ask(reportPath(row));
+    if (used !== lastUsed) for (const row of ownRows(context.world)) context.world.answers.forget(reportPath(row));
     lastUsed = used;
   };
   return {
