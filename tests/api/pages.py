@@ -41,7 +41,8 @@ def opened(
     page.wait_for_selector("#live.good", state="attached")
     with context:
         yield page
-    assert [error for error in errors if not any(f"status of {status} " in error for status in refused)] == []
+    unexpected = [error for error in errors if not any(f"status of {status} " in error for status in refused)]
+    assert not unexpected, unexpected
 
 
 def _is_error(message: ConsoleMessage) -> bool:

@@ -216,17 +216,17 @@ def test_a_share_that_displaces_another_can_be_undone(browser: Browser, daemon: 
     alone().serve(daemon)
     office = "192.168.1.0/24"
     shares = [
-        {"network": office, "node": node_id(name), "name": name, "mesh": "paris", "site": name, "range": ""}
-        for name in ("rome", "paris-1")
+        {"network": network, "node": node_id(name), "name": name, "mesh": "paris", "site": name, "translated": True}
+        for name, network in (("rome", "192.168.0.0/16"), ("paris-1", office))
     ]
-    meshes = [{"name": "paris", "id": node_id("paris"), "may_share": True}]
+    meshes = [{"name": "paris", "id": node_id("paris"), "may_share": True, "exported": True}]
     daemon.answers |= {"shares": {"shares": shares, "meshes": meshes}, "share": {}, "unshare": {}}
-    daemon.answers["exits"] = {"exits": [], "meshes": []}
+    daemon.answers |= {"exits": {"exits": [], "meshes": []}, "proxy-socket": {"path": ""}}
     with opened(browser, api) as page:
         open_tab(page, "Routes")
         page.get_by_role("textbox", name="Subnet", exact=True).fill(office)
         press(page, "Share from paris-1")
-        page.locator("dialog").get_by_text(f"This takes {office} from rome").wait_for()
+        page.locator("dialog").get_by_text(f"This takes {office} out of 192.168.0.0/16 of rome").wait_for()
         press(page, "Stop sharing")
         page.get_by_text(f"{office} is no longer shared").wait_for()
 

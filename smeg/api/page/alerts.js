@@ -58,7 +58,7 @@ function controls(context, webhook) {
 function setUp({ client, world, mesh, changed }, webhook) {
   const input = (name, value, more) => h("input", { name, value, autocomplete: "off", autocapitalize: "none", ...more });
   const selectors = (name) => input(name, readable(webhook[name].join(", ")));
-  const url = input("url", "", { type: "url", required: true, placeholder: "https://ntfy.example.org/my-topic" });
+  const url = input("url", "", { type: "url", required: true, placeholder: "https://…" });
   const after = webhook.after % 60 ? `${webhook.after}s` : `${webhook.after / 60}m`;
   const direct = h("input", { name: "direct", type: "checkbox", checked: webhook.direct });
   const fields = [
