@@ -126,6 +126,7 @@ def test_a_new_person_needs_a_name_and_a_phone_keeps_what_was_entered(home, chro
     home.server.call("rules-apply", mesh="home", text="allow: [{from: server}]")
     with browser_on(home.server.host, chromium, tmp_path) as browser:
         page = open_in(browser.new_context(), f"http://localhost:51880/#token={home.api_token}")
+        page.wait_for_selector("#live.good", state="attached")
         dialog = page.locator("dialog")
         open_tab(page, "People")
         press(page, "Add a person…")
