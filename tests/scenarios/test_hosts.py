@@ -245,7 +245,7 @@ def test_a_user_who_is_not_root_has_hosts_too(world: World) -> None:
     if os.geteuid() != 0:
         pytest.skip("all the other tests are this one, as this is not root")
     code = "from scenarios.real.hosts import World; print(World.check() or '', end='')"
-    for python in (sys.executable, "/usr/bin/python3"):
+    for python in (sys.executable, os.path.realpath(sys.executable), "/usr/bin/python3"):
         argv = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups", python]
         checked = subprocess.run([*argv, "-c", code], cwd=SOURCES, capture_output=True, text=True, check=False)
         if checked.returncode == 0:
