@@ -23,7 +23,7 @@ REQUIREMENTS = LOCKS / "requirements.txt"
 TOOLS_LOCK = LOCKS / "tools.txt"
 GO_LOCK = LOCKS / "go.txt"
 """Its last line names the Go toolchain. conda-forge's Go, which may be older, only downloads and verifies that one."""
-_NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2"
+_NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3"
 
 
 @dataclass(frozen=True)
