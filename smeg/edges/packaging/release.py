@@ -16,7 +16,7 @@ from smeg.edges.packaging.running import run_sources_script
 from smeg.edges.packaging.runtime import runtime
 from smeg.edges.packaging.tools import ARCHITECTURES, BUILD_HOST, Architecture, Tools
 
-_MAX_MEGABYTES = 55
+_MAX_MEGABYTES = 60
 _FOLDER = click.Path(file_okay=False, resolve_path=True, path_type=Path)
 _FILE = click.Path(exists=True, dir_okay=False, resolve_path=True, path_type=Path)
 
