@@ -70,6 +70,13 @@ class Meshes:
         rows.append(row)
         return row
 
+    def as_admin(self) -> Meshes:
+        """Make this machine an admin of all its meshes."""
+        for rows in self.members.values():
+            for row in rows:
+                row["admin"] = row["self"]
+        return self
+
     def happened(self, kind: str, mesh: str, name: str = "", text: str = "") -> None:
         number = len(self.events) + 1
         at = NOW + 7 * number

@@ -259,7 +259,7 @@ def test_a_service_shows_its_providers_and_why_one_fails(browser: Browser, daemo
 
 @pytest.mark.long
 def test_a_button_in_a_table_shows_why_its_request_failed(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
-    alone().serve(daemon)
+    alone().as_admin().serve(daemon)
     daemon.answers["admin-list"] = {"admins": [], "root": False}
     daemon.answers["shares"] = {"shares": [], "meshes": []}
     daemon.answers["list-tokens"] = {"tokens": [{"id": "abcd", "state": "valid"}]}

@@ -182,14 +182,15 @@ def test_a_device_without_recent_handshakes_is_not_simply_online(browser: Browse
 
     with opened(browser, home.api) as page:
         page.route("**/members", as_if_switched_off)
-        row(page, "phone").get_by_text("online, silent for 7 min").click()
+        status = row(page, "phone").get_by_text("online, silent for 7 min")
+        status.click()
         page.locator("#detail").get_by_text("counts as online until about ten minutes after").wait_for()
+        assert status.evaluate("(text) => text.scrollWidth <= text.clientWidth")
         page.unroute_all(behavior="ignoreErrors")
 
 
 def test_a_large_mesh_is_asked_only_on_request_and_few_at_a_time(browser: Browser, tmp_path: Path) -> None:
-    made = team(120)
-    next(each for each in made.members["home"] if each["self"])["admin"] = True
+    made = team(120).as_admin()
     with canned_daemon(tmp_path / "run" / "control.sock") as daemon, api_service(daemon.path) as api:
         made.serve(daemon)
         with opened(browser, api) as page:

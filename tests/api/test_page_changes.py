@@ -207,3 +207,23 @@ def test_ipv4_that_a_service_needs_is_not_called_off(browser: Browser, home: Hom
         press(page, "Turn off")
         page.locator("#toasts").get_by_text("addresses in home stay as long as services use them (wiki").wait_for()
         page.get_by_role("button", name="Keep IPv4 on").wait_for()
+
+
+def test_a_new_expiry_says_nothing_about_an_owner_that_was_set_meanwhile(browser: Browser, home: Home) -> None:
+    ada, _, api = home
+    with opened(browser, api) as page:
+        choose(page, "cy")
+        press(page, "Owner and expiry…")
+        ada.does("grant", "home", "cy", "--owner", "bob")
+        page.get_by_label("Access lasts").select_option(label="No expiry")
+        press(page, "Save")
+        wait_for_message(page, "The access of cy is permanent")
+    assert ada.members("home")["cy"]["owner"] == "bob"
+
+
+def test_an_exit_node_that_is_added_again_is_not_reported_as_new(browser: Browser, home: Home) -> None:
+    with opened(browser, home[2]) as page:
+        page.route("**/exits/own", lambda route: route.fulfill(json={"changed": False}))
+        open_tab(page, "Routes")
+        press(page, "Make ada an exit node")
+        wait_for_message(page, "ada was already an exit node")

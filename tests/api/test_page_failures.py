@@ -108,6 +108,7 @@ def test_a_link_is_tried_again_after_a_rate_limit(browser, home):
 
         context.unroute("**/sign-in")
         page.get_by_role("textbox", name="Token").wait_for()
+        assert page.get_by_text("This link does not work at this address").is_visible()
         assert not page.locator("#live").is_visible()
 
 

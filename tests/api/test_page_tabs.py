@@ -159,11 +159,12 @@ def test_the_history_has_sentences_with_names_and_no_keys(browser: Browser, cann
 
 def test_each_failure_in_a_selection_is_reported_and_stays_selected(browser: Browser, canned: Canned) -> None:
     daemon, api = canned
-    four().serve(daemon)
+    four().as_admin().serve(daemon)
     refusal = Problem("forget-admin", "<i>old-1</i> is an admin")
     forgotten = {"changed": True, "forgotten": [], "admins": [], "older": []}
     daemon.answers["forget"] = lambda said: refusal if said["node"] == node_id("old-1") else forgotten
-    with opened(browser, api, refused=[409]) as page:
+    # An admin's page asks the members for their problems, and canned members do not answer.
+    with opened(browser, api, refused=[404, 409]) as page:
         tick(page, "nas", "old-1", "old-2")
         press(page, "Forget…")
         page.get_by_text("nas, old-1, old-2").wait_for()

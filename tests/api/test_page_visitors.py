@@ -1,5 +1,6 @@
 """The web page for others than an admin with a mouse."""
 
+import re
 from contextlib import ExitStack
 
 import pytest
@@ -42,6 +43,13 @@ def press_by_keys(page, name):
     page.keyboard.press("Enter")
 
 
+def admin_buttons(page):
+    names = r"^(Invite…|Add|Add (a person…|rule|the service)|Apply|Undo|(Tag|Owner|Make admin|Evict|Forget).*)$"
+    return (
+        page.get_by_role("button", name=re.compile(names)).filter(has_not_text=re.compile("^Owner$")).all_inner_texts()
+    )
+
+
 def test_a_member_that_is_no_admin_shows_every_tab_and_says_why_it_cannot_act(browser, pair):
     ada, cy = pair
     with api_service(cy.socket) as api, opened(browser, api, refused=[409]) as page:
@@ -52,19 +60,19 @@ def test_a_member_that_is_no_admin_shows_every_tab_and_says_why_it_cannot_act(br
             with page.expect_response("**/members"):
                 page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
             assert page.locator("#panel .wrong:visible").all_inner_texts() == [], tab
+            assert page.get_by_text("cy is not an admin of home").is_visible(), tab
+            assert admin_buttons(page) == [], tab
 
         open_tab(page, "Machines")
         choose(page, "ada")
-        dialog = page.get_by_role("dialog")
-        page.get_by_role("button", name="Invite…").click()
-        press(page, "Invite")
-        dialog.get_by_text("use the web UI of an admin").wait_for()
-        press(page, "Cancel")
-        press(page, "Tags and permissions…")
-        dialog.locator("[name=tags]").fill("server")
-        press(page, "Save")
-        dialog.get_by_text("use the web UI of an admin").wait_for()
-        assert not ada.members("home")["ada"].get("tags")
+        page.get_by_label("Select ada").check()
+        page.get_by_role("button", name="Ping").wait_for()
+        assert admin_buttons(page) == []
+
+        ada.does("admin", "add", "home", "cy")
+        page.get_by_role("button", name="Evict…").first.wait_for()
+        assert not page.get_by_text("is not an admin").is_visible()
+        assert not page.get_by_role("button", name="Make admin…").is_visible()  # ada is one already.
 
 
 def test_the_keyboard_alone_signs_in_tags_a_machine_and_signs_out(browser, pair):

@@ -202,8 +202,10 @@ export function changeAccess(client, world, node, changed, mesh = node.first.mes
     const granted = Object.values(grant).some(Boolean) && (await change("grants", grant));
     const revoked = before && !typed && (await change("revocations", { owner: row.ownerId }));
     if (!granted && !revoked) throw new Error("You have not changed anything.");
+    // An owner that was not sent is not reported, because another admin may have changed it meanwhile.
     const belongs = typed ? `belongs to ${typed}` : "has no owner";
-    const outcome = `${name} ${belongs}, and its access ${expiryWords((revoked || granted).ends)}`;
+    const subject = grant.owner || revoked ? `${name} ${belongs}, and its access` : `The access of ${name}`;
+    const outcome = `${subject} ${expiryWords((revoked || granted).ends)}`;
     finish(changed, [outcome, ...cancellations(granted, revoked)].join(". "), granted.warnings);
   });
 }

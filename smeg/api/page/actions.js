@@ -3,19 +3,21 @@
 import { changeAccess } from "./access.js";
 import { renewDevice } from "./devices.js";
 import * as members from "./members.js";
-import { button } from "./panel.js";
+import { button, forAdmins } from "./panel.js";
 import * as profile from "./profile.js";
 import { forget, tag } from "./selection.js";
 import { errorText } from "./words.js";
 
 export function actions(node, { client, world, changed, refresh, toast, showPath }) {
   const dialog = (text, open, kind) => button(text, () => open(client, world, node, changed), kind);
-  const access = dialog(node.state === "expired" ? "Extend…" : "Owner and expiry…", changeAccess);
-  if (node.first.isOut) return [access, dialog("Evict…", members.evict, "danger")];
+  const access = forAdmins(dialog(node.state === "expired" ? "Extend…" : "Owner and expiry…", changeAccess));
+  const rights = forAdmins(dialog("Tags and permissions…", members.rights));
+  const evict = forAdmins(dialog("Evict…", members.evict, "danger"));
+  if (node.first.isOut) return [access, evict];
   if (node.marks.has("self"))
     return [
       dialog("Rename…", profile.rename),
-      dialog("Tags and permissions…", members.rights),
+      rights,
       access,
       dialog("Alias, description…", profile.editAlias),
       dialog("Services…", profile.editServices),
@@ -31,14 +33,17 @@ export function actions(node, { client, world, changed, refresh, toast, showPath
   const offline = meshes
     .map((mesh) => ({ mesh, row: node.rows.get(mesh.id) }))
     .filter(({ row }) => row.status === "offline");
+  const unappointed = meshes.filter((mesh) => !node.rows.get(mesh.id).admin);
+  const makeAdmin = () => members.makeAdmin(client, world, unappointed, changed, node.id);
+  const forgetIt = () => forget(client, offline, (done, text) => changed(text));
   return [
     ...tests,
     access,
-    dialog("Tags and permissions…", members.rights),
+    rights,
     dialog("Rename…", profile.rename),
-    button("Make admin…", () => members.makeAdmin(client, world, meshes, changed, node.id)),
-    offline.length ? button("Forget…", () => forget(client, offline, (done, text) => changed(text)), "danger") : null,
-    dialog("Evict…", members.evict, "danger"),
+    unappointed.length ? forAdmins(button("Make admin…", makeAdmin)) : null,
+    offline.length ? forAdmins(button("Forget…", forgetIt, "danger")) : null,
+    evict,
   ];
 }
 
@@ -55,14 +60,15 @@ function deviceActions(device, { client, world, changed, refresh, toast }) {
       () => changed(`${device.name} ${outcome}`),
       (error) => toast(errorText(error)),
     );
-  return [
-    tags,
+  const controls = [
+    forAdmins(tags),
     button("Renew…", () => renewDevice(client, world, device, refresh)),
     device.status === "expired" ? null : button(label, toggle),
     device.added_here
       ? button("Remove…", () => members.removeDevice(client, device, changed), "danger")
       : button("Evict…", () => members.evictDevice(client, device, changed), "danger"),
-  ];
+  ].filter(Boolean);
+  return device.added_here ? controls : controls.map(forAdmins);
 }
 
 async function ping(client, node, toast) {

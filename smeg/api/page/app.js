@@ -75,6 +75,7 @@ function show() {
   if (!client || !world.status) return;
   if (!world.meshes.some((mesh) => mesh.id === view.mesh)) view.mesh = null;
   frame.showMeshes(world, tab.meshes, tab.meshes === "one" ? currentMesh()?.id : view.mesh, selectMesh);
+  frame.showAuthority(world, meshesShownIn(tab));
   showAttention(world.status, { showStates, showRules });
   byId("invite").disabled = byId("add-phone").disabled = !world.meshes.length;
   followHealth(world);
@@ -237,6 +238,11 @@ function currentMesh() {
   return world.meshes.find((one) => one.id === view.mesh) ?? world.meshes[0];
 }
 
+function meshesShownIn(tab) {
+  if (tab.meshes === "one") return world.meshes.filter((one) => one === currentMesh());
+  return world.meshes.filter((one) => tab.meshes === "all" || !view.mesh || one.id === view.mesh);
+}
+
 // Keyboard shortcuts and buttons.
 
 function switchTheme() {
@@ -260,7 +266,7 @@ const SHORTCUTS = {
   "/": () => focusIn(currentTab().panel ? "machines" : currentTab().name, "search"),
   g: () => focusIn("map", "graph"),
   l: () => focusIn("machines", "table"),
-  i: () => byId("invite").click(),
+  i: () => byId("authority").hidden && byId("invite").click(),
   t: switchTheme,
   "?": dialogs.keys,
   p: () => view.chosen && showPath(world.self?.id, view.chosen),

@@ -29,6 +29,8 @@ export const NO_CONNECTION = inPageWords({ code: "no-connection", message: "this
 // HTTP/2 has no status text.
 const proxyError = ({ status }) => ({ code: "proxy", message: `a proxy has answered with HTTP status ${status}` });
 
+const LINK_REFUSED = "This link does not work at this address. Open it exactly as you got it, or get a new one.";
+
 export const SIGNED_OUT = "The token is invalid, or this browser's sign-in has ended.";
 
 // Calls `begin` with the token that the address or the browser has. If there is none, or it is refused, calls `ask` with
@@ -54,7 +56,10 @@ export async function signIn(begin, ask, onfailure) {
   if (secrets.get("token")) sessionStorage.setItem(KEY, secrets.get("token"));
   if (secrets.has("link")) {
     const isRefusal = ({ status }) => status >= 400 && status < 500 && status !== TOO_MANY_REQUESTS;
-    await persist(() => redeem(secrets.get("link")), isRefusal).catch((error) => (reason = errorText(error)));
+    await persist(() => redeem(secrets.get("link")), isRefusal).catch((error) => {
+      // A smeg-api that gives out no links asks for its token instead.
+      reason = error.code === "no-token" ? LINK_REFUSED : errorText(error);
+    });
   }
 
   const token = sessionStorage.getItem(KEY) ?? localStorage.getItem(KEY);

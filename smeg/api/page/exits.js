@@ -104,8 +104,8 @@ function offerForm({ client, world, changed }) {
   const element = form([machine.element], "Add", async () => {
     const other = machine.other();
     if (other) return allowAndShowCommand(client, other, { exit: true }, "be an exit node", ["exit", "offer"]);
-    await client.request("PUT", "/exits/own");
-    changed(`${world.ownName} is now an exit node`);
+    const answer = await client.request("PUT", "/exits/own");
+    changed(`${world.ownName} ${answer.changed ? "is now" : "was already"} an exit node`);
   });
   return { element, refresh: machine.refresh };
 }

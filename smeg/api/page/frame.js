@@ -22,6 +22,18 @@ function replaceButtons(container, buttons) {
   buttons[focused]?.focus();
 }
 
+// If this machine is an admin of none of the `meshes` that are shown, hides the controls for admins, and says why.
+export function showAuthority(world, meshes) {
+  // Without its own row, such as in a paused mesh, the page does not know.
+  const isMereMember = ({ id }) => world.ownRow(id) && !world.isAdminOf(id);
+  const isLimited = meshes.length > 0 && meshes.every(isMereMember);
+  const names = meshes.map((mesh) => mesh.name).join(", ");
+  const reason = `${world.ownName} is not an admin of ${names}. To invite machines or change access, use the web UI of an admin.`;
+  document.body.classList.toggle("no-admin", isLimited);
+  byId("authority").hidden = !isLimited;
+  byId("authority").replaceChildren(h("span", {}, reason));
+}
+
 export const showLive = () => showPill("good", "live");
 
 export const hideLive = () => showPill("", "");

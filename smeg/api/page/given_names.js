@@ -2,7 +2,7 @@
 
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
-import { button, card, empty, hint, liveList } from "./panel.js";
+import { button, card, empty, forAdmins, hint, liveList } from "./panel.js";
 import { problemInPageWords } from "./problem_words.js";
 import { addForm, editRecord } from "./record_form.js";
 import { removeRecord } from "./records.js";
@@ -31,7 +31,7 @@ export function showNames(context) {
   const adding = addForm(context);
   const about = hint("Every machine has its own DNS name. Add records for further names, or for hosts in a subnet.");
   return {
-    parts: [card("DNS records", about, list.element), card("Add a record", adding.element)],
+    parts: [card("DNS records", about, list.element), forAdmins(card("Add a record", adding.element))],
     async refresh() {
       adding.refresh();
       const [answer, shares] = await Promise.all([client.get(`/meshes/${mesh.id}/names`), client.get("/shares")]);
@@ -71,5 +71,5 @@ function buttons(context, { record, name, target }) {
   // The dot marks a full name: the forwarded domain `lan` is not the label `lan`.
   const key = `${record.name}.`;
   const remove = () => removeRecord(context, key, name, `Members will no longer resolve it through ${target}.`);
-  return h("div", { class: "beside" }, edit, button("Remove…", remove, "danger"));
+  return h("div", { class: "beside for-admins" }, edit, button("Remove…", remove, "danger"));
 }

@@ -121,7 +121,7 @@ export function tokenList(client, mesh, { tokens, other_tokens: others }, change
       "Cancel token",
       () => client.request("DELETE", `/meshes/${mesh.id}/tokens/${row.id}`),
       (answer) => changed(answer.changed ? "The token was cancelled" : "The token was no longer valid"),
-      "danger",
+      "danger for-admins",
     );
   return [rows.length ? table(rows, columns, cancel) : empty("No join tokens.")];
 }

@@ -8,6 +8,9 @@ import { errorText, h, sleep } from "./words.js";
 
 export { rights } from "./rights.js";
 
+const NEEDS_API_TOKEN =
+  "A new admin would outlast this browser's sign-in, so only a browser with the API token can add one.";
+
 export function removeDevice(client, device, changed) {
   open(
     `Remove ${device.name}?`,
@@ -127,6 +130,7 @@ export function adminList(client, world, mesh, { admins, root }, changed) {
 
 // Appoints the member `chosen`, or lets the user choose a member that is not among `admins`.
 export function makeAdmin(client, world, meshes, changed, chosen, admins = []) {
+  if (!client.hasApiToken) return open("Add an admin", [hint(NEEDS_API_TOKEN)], null);
   const isCandidate = ({ id, rows }) =>
     chosen ? id === chosen : rows.has(meshes[0].id) && !admins.some((row) => row.node === id);
   const candidates = world.members.filter(isCandidate).map((node) => [node.id, node.name]);

@@ -13,6 +13,12 @@ export const empty = (text) => h("p", { class: "none" }, text);
 
 export const button = (text, onclick, kind = null) => h("button", { type: "button", class: kind, onclick }, text);
 
+// Marks a control or a card that is hidden where this machine is no admin. See `showAuthority`.
+export function forAdmins(element) {
+  element.classList.add("for-admins");
+  return element;
+}
+
 export const card = (title, ...parts) =>
   h("section", { class: "card", "aria-label": title }, h("h2", {}, title), ...parts, errorBox());
 

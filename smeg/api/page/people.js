@@ -49,7 +49,6 @@ export function showPeople({ client, world, mesh, changed, refresh, choose }) {
   const onboard = button("Add a person…", () => inviteMachine(null, guestFields(client, world, mesh)), "main");
   const showMachines = (row) => personDialog(world, mesh, row, choose);
   const list = liveList(([rows, total, isAdmin]) => [
-    !isAdmin && hint(`${world.ownName} is not an admin. To change access, open the web UI of an admin.`),
     rows.length
       ? peopleTable(rows, isAdmin ? actions : null, showMachines)
       : empty(total ? "Nobody matches." : NOBODY),
@@ -59,7 +58,7 @@ export function showPeople({ client, world, mesh, changed, refresh, choose }) {
   const show = () => {
     const text = search.value.trim().toLowerCase();
     const matches = (row) => [row.name, row.machines, row.devices, row.tags].join("\n").toLowerCase().includes(text);
-    const isAdmin = Boolean(world.self?.rows.get(mesh.id)?.admin);
+    const isAdmin = world.isAdminOf(mesh.id);
     search.hidden = !rows.length;
     onboard.hidden = !isAdmin;
     list.show([rows.filter(matches), rows.length, isAdmin]);

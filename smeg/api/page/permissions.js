@@ -59,7 +59,7 @@ function revokeButton(context, permission) {
   const { client, world } = context;
   const { node, meshId } = permission;
   const ask = () => lossesOf(client, world, world.nodes.get(node).rows.get(meshId), revocationOf(permission));
-  return requestButton("Revoke…", ask, (losses) => revoke(context, permission, losses), "danger");
+  return requestButton("Revoke…", ask, (losses) => revoke(context, permission, losses), "danger for-admins");
 }
 
 function revoke({ client, changed }, permission, losses) {

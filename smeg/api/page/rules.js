@@ -3,7 +3,7 @@
 import { NO_CONNECTION } from "./client.js";
 import { close, form, open, requestButton } from "./dialog.js";
 import { Editor } from "./editor.js";
-import { card, hint } from "./panel.js";
+import { card, forAdmins, hint } from "./panel.js";
 import { machinesIn, ruleForm } from "./rule_form.js";
 import {
   WITHOUT_RULES,
@@ -70,10 +70,10 @@ class Rules {
     this.other = h("details", {});
     this.result = h("div", { class: "result", role: "status" });
     this.members = h("section", { class: "enforcing", "aria-label": "Who enforces the rules" });
-    this.trial = trialField(false);
+    this.trial = forAdmins(trialField(false));
     this.rollBack = this.trial.querySelector("input");
-    this.undoing = press("undo", "Undo");
-    this.removal = press("remove", "Remove all rules", "danger");
+    this.undoing = press("undo", "Undo", "for-admins");
+    this.removal = press("remove", "Remove all rules", "danger for-admins");
     this.adding = ruleForm(world, mesh, (rule) => this.add(rule));
     this.editor.field.addEventListener("change", () => this.#findGroups());
     this.main = card("Access rules (ACL)");
@@ -92,10 +92,11 @@ class Rules {
     this.editor.value = this.draft ?? textOf(present);
     const fields = [this.state, this.editor.element, this.other, this.result, this.trial];
     const act = ({ press: name = "apply", text }) => this[name](text);
-    this.main.append(form(fields, "Apply", act, { beside: [this.removal, this.undoing, press("check", "Check")] }));
+    const beside = [this.removal, this.undoing, press("check", "Check")];
+    this.main.append(form(fields, "Apply", act, { kind: "main for-admins", beside }));
     this.enforcement = card("Enforcement", this.members);
     const about = hint("The rule is added to the YAML. It takes effect when you press Apply.");
-    this.side.append(card("Add a rule", about, this.adding.element), this.enforcement);
+    this.side.append(forAdmins(card("Add a rule", about, this.adding.element)), this.enforcement);
     this.#show();
     this.#findGroups();
     this.poll();
@@ -346,7 +347,7 @@ class Rules {
 
   #show() {
     const { present, editor } = this;
-    const ends = present.trial_until ? [press("endTrial", "Roll back"), press("keep", "Keep", "main")] : [];
+    const ends = present.trial_until ? [press("endTrial", "Roll back"), press("keep", "Keep", "main")].map(forAdmins) : [];
     update(this.state, currentRules(present), ...ends);
     this.other.hidden = this.draft === null || isSame(editor.value, textOf(present));
     update(this.other, ...difference(present, textOf(present), () => this.#startAgain()));

@@ -3,7 +3,7 @@
 import { choice, close, field, form, meshField, open, requestButton, setOptions } from "./dialog.js";
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
-import { button, card, empty, hint, liveList } from "./panel.js";
+import { button, card, empty, forAdmins, hint, liveList } from "./panel.js";
 import { memberOptions, putOrAsk, recordPath, removeRecord, warningsOf } from "./records.js";
 import { capitalized, h, splitWords } from "./words.js";
 
@@ -29,7 +29,10 @@ export function serviceCards(context) {
   const list = liveList((services) => serviceList(context, services));
   const adding = addForm(context);
   return {
-    parts: [card("Services with failover", hint(ABOUT), list.element), card("Add a service", adding.element)],
+    parts: [
+      card("Services with failover", hint(ABOUT), list.element),
+      forAdmins(card("Add a service", adding.element)),
+    ],
     show(services) {
       adding.refresh();
       list.show(services);
@@ -47,7 +50,7 @@ function serviceList(context, services) {
       state: used && state !== "daemon-down" ? "in use" : state,
       reason,
       isLastResort,
-      action: index ? null : button("Edit…", () => editService(context, service)),
+      action: index ? null : forAdmins(button("Edit…", () => editService(context, service))),
     })),
   );
   const failures = rows.filter((row) => row.reason);

@@ -3,12 +3,13 @@
 import { clickEnded } from "./clicks.js";
 import { COLUMNS, descriptionOf, tagsWidth } from "./columns.js";
 import { comparable, readable } from "./names.js";
-import { collator, count, h, plural } from "./words.js";
+import { collator, count, h, plural, statusWords } from "./words.js";
 import { marksOf } from "./world.js";
 
 const HEIGHTS = { roomy: 46, dense: 32, narrow: 54 }; // pixels of a row; on a narrow screen it has two lines
 const MAX_ROOMY = 14; // a longer table has dense rows
 export const NARROW = matchMedia("(max-width: 760px)");
+const SHORT_STATUS = 12; // characters that fit the narrow status column
 const OVERSCAN = 6; // additional rows above and below the visible ones
 
 export class Table {
@@ -81,8 +82,8 @@ export class Table {
       this.lines.some((line) => line.row.address && !line.row.ipv4),
     );
     this.container.classList.toggle(
-      "has-absent",
-      this.lines.some((line) => line.row.last_seen || line.row.status === "expired"),
+      "has-long-status",
+      this.lines.some(({ row }) => statusWords(row).length > SHORT_STATUS || row.status === "expired"),
     );
     const widestTags = this.lines.reduce((widest, line) => Math.max(widest, tagsWidth(line.row)), 0);
     this.container.style.setProperty("--tags-width", `${widestTags}px`);

@@ -163,6 +163,10 @@ export class World {
     return this.self?.rows.get(mesh);
   }
 
+  isAdminOf(mesh) {
+    return Boolean(this.ownRow(mesh)?.admin);
+  }
+
   meshesOf(node) {
     return this.meshes.filter((mesh) => node.rows.has(mesh.id));
   }
