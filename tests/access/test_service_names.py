@@ -45,6 +45,17 @@ def test_rules_take_the_name_and_previews_and_verdicts_show_it(admin, tmp_path):
         assert (verdict["to"], verdict["allowed"]) == ("wiki", True)
 
 
+@pytest.mark.parametrize(
+    ("ports", "allowed", "reached"), [(None, True, "icmp, 80"), ("1-100", True, "80"), ("22", False, "nothing")]
+)
+def test_only_the_served_ports_count_as_reached(admin, ports, allowed, reached):
+    if ports:
+        admin.do("rules-apply", text=f"allow: [{{from: all, to: wiki, ports: {ports}}}]")
+        admin.world.run(2)
+    verdict = admin.shows("why", admin.name, "wiki")
+    assert (verdict["allowed"], verdict["services"]) == (allowed, reached)
+
+
 def test_a_reach_is_granted_and_revoked_by_the_name(admin):
     admin.does("invite", "--owner", "priya", "--reach", "wiki:80")
     assert reach(admin) == ["site:wiki:80"]

@@ -68,8 +68,9 @@ class ConnectionCheck:
         evaluator = Evaluator(self._access, [source_name, destination_name])
         sender = self._find(evaluator, source_name, is_source=True)
         receiver = self._find(evaluator, destination_name, is_source=False)
-        verdict = evaluator.verdict(sender, receiver, services)
-        response = self._response(evaluator, sender, receiver, verdict)
+        served = self._served_at(receiver.entity)
+        verdict = evaluator.verdict(sender, receiver, services if port else served)
+        response = self._response(evaluator, sender, receiver, verdict, served)
 
         for side in (sender, receiver):
             if side.entity.id in self._expired:
@@ -102,13 +103,21 @@ class ConnectionCheck:
         item = quote(str(ReachItem(destination, port=port)))
         return f"`smeg-cli grant --owner {owner.id.removeprefix(NAMED)} --reach {item}` on an admin would allow it"
 
+    def _service_at(self, destination: Entity) -> ServiceAddress | None:
+        return self._service_addresses.get(destination.site) if destination.is_service else None
+
+    def _served_at(self, destination: Entity) -> Services:
+        """What rules can allow at a destination. A service address has only its ports, and answers pings."""
+        service = self._service_at(destination)
+        if service is None:
+            return EVERYTHING
+        ports = (Service(each.protocol, each.first, each.last) for each in service.ports)
+        return union((*ports, *read_service("icmp")))
+
     def _why_unserved(self, destination: Entity, asked: Services, port: str) -> str:
         """Empty unless the destination is a service address, which has none of these TCP or UDP ports."""
-        service = self._service_addresses.get(destination.site) if destination.is_service else None
-        if service is None or all(each.protocol == "icmp" for each in asked):
-            return ""
-        served = union(Service(each.protocol, each.first, each.last) for each in service.ports)
-        if intersection(served, asked):
+        service = self._service_at(destination)
+        if service is None or intersection(self._served_at(destination), asked):
             return ""
         return f"{port} is not one of the ports of the service {service.name} ({', '.join(service.port_texts)})"
 
@@ -122,7 +131,9 @@ class ConnectionCheck:
         tcp = [Service("tcp", port, port) for port in ports]
         return union((*read_service("icmp"), *tcp))
 
-    def _response(self, evaluator: Evaluator, sender: Side, receiver: Side, verdict: Verdict) -> AccessVerdict:
+    def _response(
+        self, evaluator: Evaluator, sender: Side, receiver: Side, verdict: Verdict, served: Services
+    ) -> AccessVerdict:
         unassigned = dict.fromkeys(each.entity.id for each in (sender, receiver) if evaluator.is_placeholder(each))
         rule = verdict.rule
         lines: list[str] = []
@@ -136,7 +147,7 @@ class ConnectionCheck:
             "allowed": verdict.allowed,
             "line": rule.line if rule is not None and not rule.is_default else None,
             "rule": " ".join(map(str.strip, lines)),
-            "services": format_services(verdict.reached),  # All that the source may use at the destination.
+            "services": format_services(intersection(verdict.reached, served)),
             "reason": verdict.reason,
             "notes": [*map(self._unassigned_note, unassigned), *filter(None, [verdict.note, *stale])],
         }
