@@ -34,6 +34,7 @@ _MAX_WRAPPED_ROWS = 200
 _PIPED_LABELS = {
     "dns record": "given name",
     "dns records": "given names",
+    "dns-sd": "services",
     "points to": "leads to",
     "path mtu": "largest packet",
 }

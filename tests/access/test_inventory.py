@@ -158,7 +158,7 @@ def test_a_machine_whose_only_certificate_is_void_is_not_listed():
 
 @pytest.mark.parametrize(
     ("room", "options", "staying"),
-    [(2, [], {"host3", "host4"}), (1, [], {"host4"}), (2, ["--with-guests"], set())],
+    [(2, [], {"host3", "host4"}), (1, [], {"host4"}), (2, ["--with-admitted"], set()), (2, ["--with-guests"], set())],
 )
 def test_an_eviction_keeps_the_forgotten_guests_that_fit_after_the_members(monkeypatch, room, options, staying):
     monkeypatch.setattr(evicting, "MAX_LIST_ENTRIES", room)

@@ -26,7 +26,7 @@ class _ServiceCommands(LazyGroup):
 @click.group(cls=_ServiceCommands)
 @shared_options
 def service() -> None:
-    """Start, restart or stop smeg-node as a system service.
+    """Start, restart or stop the daemon, smeg-node.
 
     To give your own service one address that fails over between members, use `smeg-cli name add --served-by`.
     """

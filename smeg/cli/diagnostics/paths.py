@@ -35,7 +35,7 @@ from smeg.edges.system.argument_types import BoundedInt
 @click.option("--on", "node", type=NODE, metavar="NAME", help="Ask this member for its path. Only on an admin.")
 @with_settings
 def why(settings: CliSettings, source: str | None, destination: str, port: str | None, node: str | None) -> None:
-    """Explain how packets reach a member or an address.
+    """Explain how packets reach a name or an address, or why they do not.
 
     The command lists each hop and why it was chosen, and checks that against the kernel's routes.
 

@@ -99,20 +99,20 @@ def put_description(settings: CliSettings, mesh: str, text: str) -> None:
 @click.command("set-service")
 @mesh_argument
 @click.argument("name")
-@click.option("--port", type=BoundedInt(1, 65535), required=True, help="The port of the service.")
-@click.option("--protocol", type=_PROTOCOL, default="tcp", show_default=True, help="The protocol of the service.")
+@click.option("--port", type=BoundedInt(1, 65535), required=True, help="The port to announce.")
+@click.option("--protocol", type=_PROTOCOL, default="tcp", show_default=True, help="The protocol of the port.")
 @click.option("--text", "texts", multiple=True, metavar="KEY=VALUE",
               help="An attribute for the TXT record; can be repeated.")  # fmt: skip
 @with_settings
 def set_service(
     settings: CliSettings, mesh: str, name: str, port: int, protocol: ServiceProtocol, texts: tuple[str, ...]
 ) -> None:
-    """Announce a service on this node, such as http.
+    """Announce a port of this node in a DNS-SD record.
 
-    Other members find the service in DNS as _NAME._tcp.ALIAS.MESH.smeg. Announcing it again replaces it. A node can
-    announce 16 services with 16 attributes each, and 1536 bytes in all.
+    Other members find a NAME, such as http, as _NAME._tcp.ALIAS.MESH.smeg. Announcing it again replaces it. A node can
+    have 16 records with 16 attributes each, and 1536 bytes in all.
 
-    For one address that fails over between several members, use `smeg-cli name add --served-by`.
+    For a service, which is one address that fails over between members, use `smeg-cli name add --served-by`.
     """
     service: OwnService = {"name": name.lower(), "port": port, "protocol": protocol, "text": list(texts)}
     message = f"announced {name.lower()} on {protocol} port {port} to {mesh}"
@@ -122,9 +122,9 @@ def set_service(
 @click.command("delete-service")
 @mesh_argument
 @click.argument("name")
-@click.option("--protocol", type=_PROTOCOL, help="Withdraw the service only for this protocol. Default: both.")
+@click.option("--protocol", type=_PROTOCOL, help="Withdraw the record only for this protocol. Default: both.")
 @with_settings
 def delete_service(settings: CliSettings, mesh: str, name: str, protocol: ServiceProtocol | None) -> None:
-    """Withdraw a service that this node has announced."""
+    """Withdraw a DNS-SD record of this node."""
     result = settings.ask(DELETE_SERVICE({"mesh": mesh, "name": name, "protocol": protocol}))
     show_done(settings, result, f"{name.lower()} is no longer announced to {mesh}")

@@ -129,7 +129,7 @@ def _member_fields(row: MemberRow) -> Fields:
         "description": row["description"],
         "owner": row.get("owner"),
         "tags": ", ".join(ordinary_tags(row["tags"])),
-        "services": ", ".join(services),
+        "dns-sd": ", ".join(services),
         "shares": ", ".join(row["shares"]),
         "offers": "an exit node" if row["exit"] else None,
         "access ends": local_time(row["ends"]),

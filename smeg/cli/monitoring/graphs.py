@@ -21,7 +21,7 @@ _GRAPH_FORMATS = (*TEXT_FORMATS, *IMAGE_FORMATS)
 @output_option("Write to a file, not to standard output.")
 @partial(with_settings, formats=(*_GRAPH_FORMATS, *MACHINE_FORMATS))
 def get_graph(settings: CliSettings, meshes: tuple[str, ...], output: Path | None) -> None:
-    """Draw the meshes, their members, routes and services.
+    """Draw the meshes, their members, routes and DNS-SD records.
 
     Without --format, the extension of FILE decides: .svg, .png, .dot or .mmd. The default is dot. SVG and PNG need
     Graphviz. JSON and YAML list the nodes and edges.

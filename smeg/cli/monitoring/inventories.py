@@ -36,7 +36,7 @@ def inventory(settings: CliSettings, mesh: str, as_script: bool) -> None:
 @click.command()
 @mesh_argument
 @click.option("--port", type=click.IntRange(1, 65535), metavar="PORT", help="The port to scrape on every member.")
-@click.option("--service", metavar="NAME", help="Scrape the members that announce this service, at its port.")
+@click.option("--service", metavar="NAME", help="Scrape the members with this DNS-SD record, at its port.")
 @click.option("--tag", "tags", metavar="TAG", multiple=True, help="Only members with this tag; can be repeated.")
 @output_option("Replace this file atomically, for Prometheus's file_sd.")
 @partial(with_settings, formats=MACHINE_FORMATS)
