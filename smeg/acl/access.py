@@ -38,6 +38,8 @@ DNS = read_service("dns")
 """Devices may always send DNS queries to their peer."""
 SAME_OWNER = f"tag:{owners.SELF}"
 """As a destination: the machines with the same owner as the source."""
+ANY_EXIT: Bitmap = -1
+"""Has every bit."""
 _MAX_INDEXED = 16
 """A rule with more entities than this on one side is not indexed by that side, but scanned."""
 
@@ -50,6 +52,8 @@ class ResolvedRule(Struct, frozen=True):
     destinations: Bitmap
     reach: ReachItem | None = None
     """Set if the rule is not from the ACL, but from the reach of the guests in `sources`."""
+    exits: Bitmap = ANY_EXIT
+    """The exit nodes at which the rule holds (`exit_access.py`)."""
 
 
 class Access:
@@ -62,7 +66,10 @@ class Access:
         entities: Sequence[Entity],
         reaches: Reaches | None = None,
         lists_addresses: bool = False,
+        exits: Bitmap = ANY_EXIT,
     ) -> None:
+        self._exits = exits
+        self.uses_via = rules is not None and rules.uses_via
         self.rules = rules
         self.reaches = reaches or {}
         self.lists_addresses = lists_addresses
@@ -88,7 +95,10 @@ class Access:
         sources = self.sources(*rule.sources) & self.initiators
         if rule.is_default:
             sources &= ~self.guests  # A bridged prefix may equal a guest's subnet, but no admin has named that.
-        yield ResolvedRule(rule, sources, self.bitmap(*rule.destinations))
+        exits = self.bitmap(*rule.via) if rule.via else ANY_EXIT
+        if rule.via and not exits & self._exits:
+            return
+        yield ResolvedRule(rule, sources, self.bitmap(*rule.destinations), exits=exits)
         if has_same_owner and SAME_OWNER in self.leaves(rule.destinations):
             for machines in self._by_owner.values():
                 if sources & machines:
@@ -101,11 +111,13 @@ class Access:
             for item in items:
                 machines[item] |= self.bitmap(f"tag:{owner}") & self.guests
 
+        # A reach names no exit node, so it would open those that `via` reserves for others.
+        withheld = self.bitmap(INTERNET) if self.uses_via else 0
         for item, sources in sorted(machines.items()):
             with suppress(ValueError):  # A port that only a later release can read allows nothing.
                 services = read_service(item.port) if item.port else EVERYTHING
                 rule = Rule(line=0, last=0, sources=(), destinations=(item.destination,), services=services)
-                yield ResolvedRule(rule, sources, self._reached_by(item), item)
+                yield ResolvedRule(rule, sources, self._reached_by(item) & ~withheld, item)
                 if not item.ids and SAME_OWNER in self.leaves(rule.destinations):
                     own = (each for each in self._by_owner.values() if sources & each)
                     yield from (ResolvedRule(rule, sources & each, each, item) for each in own)
@@ -164,7 +176,17 @@ class Access:
 
     def with_entities(self, entities: Iterable[Entity]) -> Access:
         """The same rules with additional entities. The existing ones keep their indexes."""
-        return Access(self.rules, self._names, (*self.entities, *entities), self.reaches, self.lists_addresses)
+        extended = (*self.entities, *entities)
+        return Access(self.rules, self._names, extended, self.reaches, self.lists_addresses, self._exits)
+
+    def at_exits(self, exits: Bitmap) -> Access:
+        """Only the rules that hold at any of these exit nodes."""
+        if not self.uses_via:
+            return self
+        return Access(self.rules, self._names, self.entities, self.reaches, self.lists_addresses, exits)
+
+    def at_exit(self, node: NodeKey) -> Access:
+        return self.at_exits(1 << self.member_indexes[node] if node in self.member_indexes else 0)
 
     def leaves(self, names: Iterable[str]) -> Iterator[str]:
         """These names, each once, with every group replaced by the names in it."""

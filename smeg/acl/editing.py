@@ -16,7 +16,7 @@ from smeg.errors import LocalError
 _UNQUOTED_SCALAR = re.compile(r"(?!null$)\w[\w./-]*(:\w[\w-]*)?", re.IGNORECASE)
 """Values that need no quotes. The parser reads `yes` and `010` as text."""
 _HEADER = "allow:\n"
-_without_position = attrgetter("sources", "destinations", "services")
+_without_position = attrgetter("sources", "destinations", "services", "via")
 
 
 def with_rule(text: str, source: str, destination: str, ports: Sequence[str]) -> tuple[str, int]:

@@ -52,7 +52,7 @@ def as_sites(text: str, names: Collection[str]) -> str:
 
 
 def _name_lists(text: str) -> Iterator[tuple[list[Node], str]]:
-    """Each group, `from` and `to`, with the advice for a person who is alone in it."""
+    """Each group, `from`, `to` and `via`, with the advice for a person who is alone in it."""
     sections = _fields(compose(text, MAX_TEXT, lambda *mistake: None))  # Signed rules have no syntax errors.
     for group in _fields(sections.get("groups")).values():
         yield _items(group), _ONLY_IN_GROUP
@@ -61,6 +61,7 @@ def _name_lists(text: str) -> Iterator[tuple[list[Node], str]]:
             fields = _fields(entry)
             yield _items(fields.get("from")), advice
             yield _items(fields.get("to")), advice
+            yield _items(fields.get("via")), advice
 
 
 def _fields(node: Node | None) -> dict[str, Node]:

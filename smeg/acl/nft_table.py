@@ -113,8 +113,10 @@ def rules_filter(
 
     own_chain = next(f"to{at}" for at, target in enumerate(targets) if target.is_self)
     internet = f"to{len(targets) - 1}"
+    onward = next((f"to{at}" for at, target in enumerate(targets) if target.is_onward), internet)
     subnets = [network for target in targets if not target.is_self for network in target.networks]
     to_this_mesh = [f"ct original {family} daddr {networks}" for family, networks in _sets(mesh_networks)]
+    forward_rules = _forward_rules(ifnames, to_this_mesh, subnets, senders, internet, onward)
 
     text = [
         "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
@@ -130,7 +132,7 @@ def rules_filter(
         chain("this_host", _this_host_rules(gossip_port, own_chain, internet)),
         _filter_chain("arriving", "input", _input_rules(ifnames, to_this_mesh, targets, subnets, own_chain)),
         _filter_chain("answering", "output", _output_rules(ifnames, to_this_mesh, senders)),
-        _filter_chain(FORWARD_CHAIN, "forward", _forward_rules(ifnames, to_this_mesh, subnets, senders, internet)),
+        _filter_chain(FORWARD_CHAIN, "forward", forward_rules),
     ]
     # The daemon keeps a copy with `flags owner`, which other processes cannot flush.
     return Filter("".join(text), by_source.sets | by_destination.sets, has_owned_copy=True)
@@ -194,7 +196,12 @@ def _input_rules(
 
 
 def _forward_rules(
-    ifnames: str, to_this_mesh: Iterable[str], subnets: Collection[Network], senders: Senders, internet: str
+    ifnames: str,
+    to_this_mesh: Iterable[str],
+    subnets: Collection[Network],
+    senders: Senders,
+    internet: str,
+    onward: str,
 ) -> Iterator[str]:
     """First exempts unrelated traffic, then checks local destinations, then the internet, devices and LANs."""
     yield from (f"iifname {MESHES} oifname != {MESHES} {REQUEST} {each} jump {TARGETS_CHAIN}" for each in to_this_mesh)
@@ -208,7 +215,7 @@ def _forward_rules(
 
     yield f"iifname {ifnames} {REQUEST} oifname != {MESHES} goto {internet}"  # This host is the exit node.
     # This host forwards the traffic of a device, or of its own users, to another exit node.
-    yield f"iifname {ifnames} {REQUEST} meta mark {EXIT_MARK:#x} goto {internet}"
+    yield f"iifname {ifnames} {REQUEST} meta mark {EXIT_MARK:#x} goto {onward}"
     for at, device in enumerate(senders.devices):
         yield from (f"iifname {ifnames} {REQUEST} ip saddr {each} goto phone{at}" for each in device.networks)
     yield f"oifname {ifnames} {REPLY} iifname != {MESHES} goto {internet}"  # Replies to this exit node's users.

@@ -44,8 +44,8 @@ VERSION = re.compile(r"# version: ([0-9]{1,15})[ \t]*")
 _SYNTAX = 'YAML; text that contains [ ] { } * & # or ends in : needs "quotes"'
 _NAMES = "a member, a group, tag:NAME, a network such as 192.168.1.0/24, all or internet"
 _PORTS = "ports such as 443, 8000-8100, 53/udp, ssh or icmp"
-_RULE_KEYS = ("from", "to", "ports")
-_TEST_KEYS = ("from", "to", "port", "reach")
+_RULE_KEYS = ("from", "to", "ports", "via")
+_TEST_KEYS = ("from", "to", "port", "reach", "via")
 _DENYING_KEYS = ("deny", "block", "drop", "reject", "except", "exclude", "not")
 
 
@@ -56,6 +56,8 @@ class Rule(Struct, frozen=True):
     sources: tuple[str, ...]
     destinations: tuple[str, ...]
     services: Services = EVERYTHING
+    via: tuple[str, ...] = ()
+    """The exit nodes at which a rule for the internet holds. Empty for all."""
 
     @property
     def is_default(self) -> bool:
@@ -72,6 +74,8 @@ class Test(Struct, frozen=True):
     services: Services
     """Reaching one of them is enough. All protocols if the test names no valid port."""
     reach: bool
+    via: str | None = None
+    """The exit nodes at each of which the test must hold."""
 
 
 class Rules(Struct, frozen=True):
@@ -83,6 +87,10 @@ class Rules(Struct, frozen=True):
     lines: Mapping[str, int] = field(default_factory=dict)
     """The first line of each name that the file uses."""
     group_lines: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def uses_via(self) -> bool:
+        return any(rule.via for rule in self.allow)
 
 
 class RulesParser(YamlReader):
@@ -158,10 +166,13 @@ class RulesParser(YamlReader):
             mistake = "is internet, which cannot connect to a mesh"
             self.add_mistake(lines["from"], "from", mistake, "members, groups or networks")
         services = union(self._services(values["ports"])) if "ports" in values else EVERYTHING
+        via = self._names(values["via"], "via") if "via" in values else ()
+        if via and destinations != (INTERNET,):
+            self.add_mistake(lines["via"], "via", "names exit nodes", "`to: internet`, with no other destination")
 
         if len(self.mistakes) != earlier_mistakes:
             return None
-        return Rule(line, max(line, _last_line(node)), sources, destinations, services)
+        return Rule(line, max(line, _last_line(node)), sources, destinations, services, via)
 
     def _test(self, node: Node) -> Test | None:
         entries = self._mapping(node, "tests", _TEST_KEYS)
@@ -178,9 +189,12 @@ class RulesParser(YamlReader):
         values = {key: value for key, (_, value) in entries.items()}
         services = self._scalar(values["port"], "port", _PORTS, read_service) if "port" in values else None
         reach = self._scalar(values["reach"], "reach", "yes or no", read_boolean) if "reach" in values else None
+        via = self._name("via", *entries["via"]) if "via" in entries else None
+        if via and destination != INTERNET:
+            self.add_mistake(entries["via"][0], "via", "names exit nodes", "`to: internet` in the same test")
         if source is None or destination is None or reach is None:
             return None
-        return Test(line, source, destination, services or EVERYTHING, reach)
+        return Test(line, source, destination, services or EVERYTHING, reach, via)
 
     def _break_cycles(self, groups: dict[str, tuple[str, ...]]) -> list[str]:
         """Report and empty the groups that contain themselves. Returns all groups, each after those nested in it."""

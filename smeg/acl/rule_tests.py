@@ -4,6 +4,7 @@ a test's two *sides*, its source and its destination, may stand for many entitie
 - A test fails at the first pair of entities that contradicts it.
 - If a side is a set, such as a group or a tag, pairs of an entity with itself are skipped.
 - A pair that no rule can block, such as a host and its own device, is a warning. It fails a test of that host alone.
+- With `via`, a test must hold at each of these members. Without it, any exit node counts.
 - With `reach: yes`, the source covers the same guests as in a rule. With `reach: no`, it covers all that it can mean.
 """
 
@@ -13,12 +14,14 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from smeg.acl.access import Access
+from smeg.acl.access import Access, indexes
 from smeg.acl.entities import Kind
+from smeg.acl.exit_access import distinct_exits, members_of
 from smeg.acl.guests import NON_GUESTS
 from smeg.acl.parser import ALL, PREFIXES, Rules, Test
 from smeg.acl.services import EVERYTHING, format_services
 from smeg.acl.verdicts import Evaluator, Side, Verdict, is_same_location
+from smeg.util.replacing import replace
 
 
 class Finding(Struct, frozen=True):
@@ -35,8 +38,22 @@ def run_tests(access: Access, rules: Rules) -> Iterator[Finding]:
         if any(name.startswith("mesh:") for name in access.leaves([test.destination])):
             message = f"tests: {test.destination} is another mesh; expected this test in the rules of that mesh"
             yield Finding(test.line, message)
+        elif test.via:
+            yield from _findings_at_exits(access, rules, test, test.via)
         else:
             yield from _findings(evaluator, rules, test)
+
+
+def _findings_at_exits(access: Access, rules: Rules, test: Test, via: str) -> Iterator[Finding]:
+    exits = access.bitmap(via) & members_of(access)
+    if not exits:
+        yield Finding(test.line, f"tests: nothing is tested, because {via} is no member", fails=test.reach)
+    for group in distinct_exits(exits, access):
+        evaluator = Evaluator(access.at_exits(group), [test.source])
+        name = access.entities[next(indexes(group))].name
+        if found := list(_findings(evaluator, rules, test)):
+            yield from (replace(each, message=f"{each.message} (via {name})") for each in found)
+            return
 
 
 def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Finding]:

@@ -22,6 +22,7 @@ from msgspec import Struct, field
 
 from smeg.acl.access import SAME_OWNER, Access, Names, indexes
 from smeg.acl.entities import Entity, Kind, Network, as_network, service_names
+from smeg.acl.exit_checks import exit_mistakes
 from smeg.acl.hints import misleading_characters
 from smeg.acl.mentions import as_sites
 from smeg.acl.name_lookup import MAX_GUESSES, Diagnostics, NameLookup
@@ -64,6 +65,10 @@ class SignedRules(Struct, frozen=True, dict=True):
     @cached_property
     def uses_non_guests(self) -> bool:
         return Access(self.rules, self.names, ()).uses_non_guests
+
+    @cached_property
+    def uses_via(self) -> bool:
+        return self.rules is not None and self.rules.uses_via
 
     @property
     def as_written(self) -> str | None:
@@ -228,6 +233,7 @@ def check(
     findings = list(run_tests(access, parsed.rules))
     mistakes = [(each.line, each.message) for each in findings if each.fails]
     mistakes += _networks_with_members(access, parsed.rules) + misplaced_users(access, parsed.rules)
+    mistakes += exit_mistakes(access, parsed.rules)
     warnings = [*parsed.warnings, *lookup.warnings, *_warnings(access, parsed.rules)]
     warnings += [(each.line, each.message) for each in findings if not each.fails]
 

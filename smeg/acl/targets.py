@@ -14,11 +14,13 @@ from functools import cache
 
 from msgspec import Struct, field
 
-from smeg.acl.access import DNS, Access, Bitmap, group_by_service, indexes
+from smeg.acl.access import DNS, Access, Bitmap, Grant, group_by_service, indexes
 from smeg.acl.entities import Entity, Kind, Network, contains
+from smeg.acl.exit_access import onward_grants
 from smeg.acl.ownership import without_mapped_subnets
 from smeg.acl.services import Service, overlap
 from smeg.documents.keys import NodeKey
+from smeg.util.replacing import replace
 
 Sources = frozenset[Network]
 
@@ -37,6 +39,8 @@ class Target(Struct, frozen=True):
     """Whether this is a subnet that the node shares. It may contain addresses that are routed through the mesh."""
     guests: Sources = frozenset()
     """The guests who reach all protocols and ports. They are apart, so that targets can share a large `everything`."""
+    is_onward: bool = False
+    """Whether this is the internet through a further exit node. Only an exit node under rules with `via` has that."""
 
     def allows(self, source: Network, service: Service) -> bool:
         """Whether all of `source` may reach at least one port of `service`."""
@@ -51,7 +55,7 @@ Targets = tuple[Target, ...]
 def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> Targets:
     """The destinations for which the node `own` filters: the most specific first, the internet last. `mesh_networks`
     contain the addresses of all members and devices."""
-    builder = _TargetBuilder(access, own, mesh_networks)
+    builder = _TargetBuilder(access.at_exit(own), own, mesh_networks)
     protected = {index: entity for index, entity in enumerate(access.entities) if entity.is_protected_by(own)}
     in_order = sorted(protected, key=lambda index: (-_longest_prefix(protected[index]), protected[index].id))
     result = tuple(builder.target(index, among=access.all_entities) for index in in_order)
@@ -61,9 +65,12 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
         result = (Target((), is_self=True), *result)
 
     is_exit_node = any(entity.kind is Kind.INTERNET for entity in protected.values())
-    if is_exit_node:
+    if not is_exit_node:
+        return (*result, builder.internet_for_own_devices(onward_grants(access, own)))
+    if not access.uses_via:
         return result
-    return (*result, builder.internet_for_own_devices())
+    onward = builder.target(access.internet_index, access.all_entities, onward_grants(access, own))
+    return (*result[:-1], replace(onward, is_onward=True), result[-1])
 
 
 def _longest_prefix(entity: Entity) -> int:
@@ -88,17 +95,18 @@ class _TargetBuilder:
         self._owned_addresses = cache(lambda i: access.ownership.addresses(access.entities[i], seen_from=[own]))
         self._cached_sources: dict[tuple[Bitmap, Bitmap], Sources] = {}
 
-    def internet_for_own_devices(self) -> Target:
+    def internet_for_own_devices(self, grants: Iterable[Grant]) -> Target:
         """The internet target of a node that is no exit node. Its devices' packets may reach the exit node with this
         node's source address. So the rules for these devices are enforced here, too."""
         devices = self._own_devices & self._access.where(lambda entity: entity.has_default_route)
-        return self.target(self._access.internet_index, among=devices) if devices else Target(())
+        return self.target(self._access.internet_index, devices, grants) if devices else Target(())
 
-    def target(self, index: int, among: Bitmap) -> Target:
-        """The target for the entity with this index. Only the entities in `among` count as sources."""
+    def target(self, index: int, among: Bitmap, grants: Iterable[Grant] | None = None) -> Target:
+        """The target for the entity with this index. Only the entities in `among` count as sources. `grants`
+        replace those of the rules."""
         entity = self._access.entities[index]
         is_self = entity.kind is Kind.MEMBER
-        unrestricted, by_service = group_by_service(self._access.grants_to(index))
+        unrestricted, by_service = group_by_service(self._access.grants_to(index) if grants is None else grants)
         if is_self:
             # Devices may always send DNS queries to their peer.
             for service in DNS:

@@ -1,0 +1,95 @@
+"""Rules that hold only at certain exit nodes."""
+
+from __future__ import annotations
+
+from ipaddress import ip_network
+
+import pytest
+
+from smeg.acl.entities import INTERNET_ENTITY, Entity, Kind
+from smeg.acl.exit_access import allowed_exits, keys_of
+from smeg.acl.services import read_service
+from smeg.acl.signed_rules import CheckedRules, check
+from smeg.acl.targets import targets
+from smeg.util.replacing import replace
+from tests.acl.entities import MESH, key, member
+
+ADA, SAM, PEER = member("ada", 1), member("sam", 2, "sales"), member("peer", 3)
+OFFICE, CHEAP, SPARE = member("office", 4), member("cheap", 5, "public"), member("spare", 6, "public")
+PHONE = Entity(
+    Kind.DEVICE, "phone-key", "phone", (ip_network("fd53::7"),), PEER.via, tags=SAM.tags, has_default_route=True
+)
+ENTITIES = ADA, SAM, PEER, OFFICE, CHEAP, SPARE, PHONE, replace(INTERNET_ENTITY, via=OFFICE.via | CHEAP.via | SPARE.via)
+SALES = "{from: tag:sales, to: internet, via: tag:public}"
+STAFF = "{from: ada, to: internet, via: all}"
+
+
+def checked(*rules: str, rest: str = "") -> CheckedRules:
+    return check("allow:\n" + "".join(f"  - {rule}\n" for rule in rules) + rest, ENTITIES, {})
+
+
+def admitted(node: str, *rules: str, onward: bool = False, port: str = "443/tcp") -> set[str]:
+    """Whom the filter of a member lets out to the internet, or on to another exit node."""
+    result = checked(*rules)
+    assert not result.mistakes
+    found = targets(result.signed.access(ENTITIES), key(node), [MESH])
+    target = next(each for each in found if each.is_onward) if onward else found[-1]
+    return {each.name for each in (ADA, SAM, PHONE) if target.allows(each.real_prefix, read_service(port)[0])}
+
+
+def test_an_exit_node_applies_only_the_rules_that_name_it() -> None:
+    assert admitted("office", SALES, STAFF) == {"ada"}
+    assert admitted("cheap", SALES, STAFF) == {"ada", "sam", "phone"}
+
+
+def test_a_member_knows_its_exit_nodes() -> None:
+    access = checked(SALES).signed.access(ENTITIES)
+    assert keys_of(access, allowed_exits(access, ENTITIES.index(SAM))) == CHEAP.via | SPARE.via
+    assert not allowed_exits(access, ENTITIES.index(ADA))
+
+
+@pytest.mark.parametrize(("via", "passed"), [("office", {"ada"}), ("all", {"ada"}), ("spare", {"ada", "sam", "phone"})])
+def test_a_chained_exit_node_forwards_only_what_its_own_exit_nodes_allow(via: str, passed: set[str]) -> None:
+    assert admitted("cheap", SALES, STAFF, f"{{from: cheap, to: internet, via: {via}}}", onward=True) == passed
+
+
+def test_a_chain_is_allowed_by_different_rules_for_the_ports_in_both() -> None:
+    rules = SALES, "{from: cheap, to: internet, via: office}", "{from: sam, to: internet, via: office, ports: 443}"
+    assert admitted("cheap", *rules, onward=True) == {"sam"}
+    assert admitted("cheap", *rules, onward=True, port="80/tcp") == set()
+
+
+@pytest.mark.parametrize(("via", "passed"), [("office", set()), ("all", set()), ("tag:public", {"phone"})])
+def test_a_peer_forwards_only_the_devices_that_may_use_its_exit_nodes(via: str, passed: set[str]) -> None:
+    assert admitted("peer", SALES, f"{{from: peer, to: internet, via: {via}}}") == passed
+
+
+@pytest.mark.parametrize(
+    ("rule", "error"),
+    [
+        ("{from: non-guests}", "without `via`"),
+        ("{from: ada, to: [office, internet]}", "without `via`"),
+        ("{from: ada, to: outside}", "without `via`"),
+        ("{from: ada, via: office}", "`to: internet`"),
+        ("{from: ada, to: [internet, sam], via: office}", "`to: internet`"),
+        ("{from: ada, to: internet, via: []}", "empty list"),
+        ("{from: ada, to: internet, via: ofice}", "did you mean office?"),
+        ("{from: ada, to: internet, via: phone}", "cannot be an exit node"),
+        ("{from: ada, to: internet, via: internet}", "cannot be an exit node"),
+        ("{from: ada, to: internet, via: 192.168.1.0/24}", "cannot be an exit node"),
+    ],
+)
+def test_mistakes_prevent_signing(rule: str, error: str) -> None:
+    [(line, message)] = checked(SALES, rule, rest="groups: {outside: internet}").mistakes
+    assert line == 3
+    assert error in message
+
+
+@pytest.mark.parametrize(
+    ("via", "reach", "holds"),
+    [("office", "no", True), ("office", "yes", False), ("tag:public", "yes", True), ("cheap", "no", False),
+     ("all", "yes", False), ("all", "no", False), ("tag:nobody", "yes", False)],
+)  # fmt: skip
+def test_a_test_must_hold_at_each_exit_node_that_it_names(via: str, reach: str, holds: bool) -> None:
+    result = checked(SALES, rest=f"tests: [{{from: tag:sales, to: internet, via: {via}, reach: {reach}}}]")
+    assert (not result.mistakes) == holds
