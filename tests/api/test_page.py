@@ -398,7 +398,8 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         page.get_by_text("Members can now reach 192.168.1.7/24").wait_for()
         shared = lambda: [each["network"] for each in cy.ask("shares")["shares"]]  # noqa: E731
         wait_for("cy knows", lambda: shared() == ["192.168.1.0/24"], 10)
-        page.get_by_role("button", name="Stop sharing").click()
+        press(page, "Stop sharing…")
+        page.locator("dialog").get_by_role("button", name="Stop sharing").click()
         wait_for("cy knows that, too", lambda: shared() == [], 10)
 
         given = lambda: [each["name"] for each in cy.ask("list-names", mesh="paris")["names"]]  # noqa: E731

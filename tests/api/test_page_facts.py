@@ -148,8 +148,59 @@ def test_on_a_narrow_screen_the_button_of_a_row_is_in_sight(browser: Browser, ho
         open_tab(page, "Routes")
         button = page.get_by_role("button", name="Stop sharing").bounding_box()
         assert 0 < button["x"] < button["x"] + button["width"] < width
+        press(page, "Stop sharing…")
         press(page, "Stop sharing")
         wait_for_message(page, f"{OFFICE} is no longer shared")
+
+
+@pytest.mark.parametrize("is_ticked", [False, True])
+def test_the_question_to_evict_closes_when_the_machine_is_gone(browser: Browser, home: Home, is_ticked: bool) -> None:
+    ada, _, api = home
+    with opened(browser, api, refused=[404]) as page:
+        if is_ticked:
+            page.get_by_label("Select cy").check()
+        else:
+            choose(page, "cy")
+        press(page, "Evict…")
+        ada.ask("evict", mesh="home", node="cy")
+        page.locator("#toasts").get_by_text("had already left or been evicted").wait_for()
+        assert not page.get_by_role("dialog").is_visible()
+
+
+def test_an_evicted_provider_is_called_a_former_member_and_can_be_dropped(browser: Browser, home: Home) -> None:
+    ada, _, api = home
+    api.does("PUT", "/api/v2/meshes/home/service-addresses/shop", {"providers": ["ada", "cy"], "ports": ["80"]})
+    ada.ask("evict", mesh="home", node="cy")
+    with opened(browser, api) as page:
+        open_tab(page, "Routes")
+        former = page.get_by_role("cell", name="A former member")
+        former.wait_for()
+        press(page, "Edit…")
+        provider = page.get_by_role("dialog").get_by_label("Provider 2")
+        assert provider.locator("option:checked").inner_text() == former.inner_text()
+        provider.select_option("")
+        press(page, "Save")
+        former.wait_for(state="detached")
+
+
+def test_a_missing_root_key_is_named_before_an_admin_is_chosen(browser: Browser, home: Home, tmp_path: Path) -> None:
+    ada, _, api = home
+    ada.does(
+        "root",
+        "export",
+        "home",
+        str(tmp_path / "root"),
+        "--passphrase-file",
+        "-",
+        input="a long passphrase of a test\n",
+    )
+    ada.does("root", "forget", "home")
+    with opened(browser, api) as page:
+        choose(page, "cy")
+        press(page, "Make admin…")
+        dialog = page.get_by_role("dialog")
+        dialog.get_by_text("The root key, which appoints admins, is not on ada").wait_for()
+        assert dialog.get_by_role("button").all_inner_texts() == ["Close"]
 
 
 def test_a_bad_value_is_named_by_its_label_and_shown_as_typed(browser: Browser, home: Home) -> None:

@@ -1,4 +1,4 @@
-"""Before another member's exit node or subnet is revoked, the page names those who would lose it, and they do. The
+"""Before an exit node or a subnet is revoked or stopped, the page names those who would lose it, and they do. The
 tests share one mesh with real tunnels, and build on each other."""
 
 from __future__ import annotations
@@ -67,6 +67,18 @@ def fetches(host: Host, address: str) -> bool:
 def ask_to_revoke(page: Page, subnet: str) -> str:
     page.get_by_role("row").filter(has_text=subnet).get_by_role("button", name="Revoke…").click()
     return page.locator("dialog[open]").inner_text()
+
+
+def test_a_machine_names_its_users_before_it_stops_its_own_offers(browser: Browser, home: Home) -> None:
+    for address in PRINTERS.values():
+        wait_for(f"laptop reaches {address}", lambda address=address: fetches(home.laptop.host, address), 30)
+    with api_service(control_socket(home.gate.host)) as api, opened(browser, api) as page:
+        open_tab(page, "Routes")
+        dialog = page.get_by_role("dialog")
+        for subnet in PRINTERS:
+            page.get_by_role("row").filter(has_text=subnet).get_by_role("button", name="Stop sharing…").click()
+            assert f"\nlaptop would lose {subnet} through gate.\n" in dialog.inner_text()
+            press(page, "Cancel")
 
 
 def test_only_the_users_of_a_subnet_are_named_and_then_lose_it(browser: Browser, home: Home) -> None:

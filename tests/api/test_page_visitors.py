@@ -63,6 +63,11 @@ def test_a_member_that_is_no_admin_shows_every_tab_and_says_why_it_cannot_act(br
             assert page.get_by_text("cy is not an admin of home").is_visible(), tab
             assert admin_buttons(page) == [], tab
 
+        open_tab(page, "Routes")
+        for card in ("Share a subnet", "Add an exit node"):
+            machines = page.get_by_role("region", name=card, exact=True).locator("option")
+            assert machines.all_inner_texts() == ["cy (this machine)"]
+
         open_tab(page, "Machines")
         choose(page, "ada")
         page.get_by_label("Select ada").check()

@@ -10,7 +10,7 @@ from tests.api.pages import choose, open_rules, open_tab, opened, press, rules_t
 from tests.helpers.loopback import daemon_factory, form_mesh
 
 pytestmark = pytest.mark.long
-FOREIGN = re.compile(r"--[a-z]|smeg-cli|/api/|Bearer|`")
+FOREIGN = re.compile(r"--[a-z]|smeg-cli|/api/|Bearer|publicEndpoint|`")
 REFUSED = (400, 401, 404, 405, 409, 422)
 
 
@@ -93,6 +93,7 @@ def test_the_remarks_on_a_devices_file_name_the_fields_of_its_form(page):
     dialog = page.get_by_role("dialog")
     dialog.locator("[name=name]").fill("tablet")
     dialog.get_by_text("host name with the field 'Endpoint'").wait_for()
+    assert "publicEndpoint" not in dialog.inner_text()
     dialog.get_by_text("Subnets, DNS and MTU").click()
     dialog.locator("[name=dns]").fill("none")
     press(page, "Add")

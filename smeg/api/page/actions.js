@@ -34,7 +34,8 @@ export function actions(node, { client, world, changed, refresh, toast, showPath
     .map((mesh) => ({ mesh, row: node.rows.get(mesh.id) }))
     .filter(({ row }) => row.status === "offline");
   const unappointed = meshes.filter((mesh) => !node.rows.get(mesh.id).admin);
-  const makeAdmin = () => members.makeAdmin(client, world, unappointed, changed, node.id);
+  const makeAdmin = () =>
+    members.appoint(client, world, unappointed, changed, node.id).catch((error) => toast(errorText(error)));
   const forgetIt = () => forget(client, offline, (done, text) => changed(text));
   return [
     ...tests,

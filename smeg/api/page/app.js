@@ -21,6 +21,7 @@ import { Client, NO_CONNECTION, SIGNED_OUT, signIn, signOut, storeToken } from "
 import { Connection, showNotConnected } from "./connection.js";
 import { showDetail } from "./detail.js";
 import { addDevice } from "./devices.js";
+import { closeIfGone } from "./dialog.js";
 import * as dialogs from "./dialogs.js";
 import * as frame from "./frame.js";
 import { Graph } from "./graph.js";
@@ -84,6 +85,7 @@ function show() {
   if (tab.name === "map") showMap();
   refilter();
   if (view.chosen && !world.nodes.has(view.chosen)) choose(null);
+  closeIfGone(world);
   showSidePanel();
   followPath();
   showPanel(tab);

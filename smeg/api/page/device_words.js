@@ -20,4 +20,7 @@ function asField(whole, quoted, value, bare) {
 }
 
 export const remarkInPageWords = (text) =>
-  text.replace(/(to limit a guest, ).*/, `$1${BY_REACH}`).replace(OPTION, asField);
+  text
+    .replace(/(to limit a guest, ).*/, `$1${BY_REACH}`)
+    .replaceAll("`publicEndpoint`", "smeg-node's public address")
+    .replace(OPTION, asField);

@@ -13,6 +13,22 @@ export function close() {
   dialogElement().close();
 }
 
+const subjects = new WeakMap(); // for a form, the rows of the machines that it is about
+
+// Lets `closeIfGone` close the present form once all these machines are gone, and show the message.
+export function closeWithout(rows, message) {
+  subjects.set(dialogElement().firstChild, { rows, message });
+}
+
+export function closeIfGone(world) {
+  const subject = subjects.get(dialogElement().firstChild);
+  // A form that is sending reports its own outcome.
+  const isIdle = dialogElement().matches("[open]:not(:has([type=submit]:disabled))");
+  if (!isIdle || !subject?.rows.every((row) => world.isGone(row))) return;
+  close();
+  toast(subject.message);
+}
+
 // Until the next form opens, Escape asks, and only a button closes the dialog. This is for a secret.
 export function askAtEscape() {
   dialogElement().setAttribute("closedby", "none");

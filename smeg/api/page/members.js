@@ -1,7 +1,7 @@
 // The dialogs that evict members and devices, and appoint admins.
 
 import { cancellations } from "./access.js";
-import { choice, meshField, close, field, open } from "./dialog.js";
+import { choice, meshField, close, closeWithout, field, open } from "./dialog.js";
 import { table } from "./lookups.js";
 import { button, hint } from "./panel.js";
 import { errorText, h, sleep } from "./words.js";
@@ -10,6 +10,10 @@ export { rights } from "./rights.js";
 
 const NEEDS_API_TOKEN =
   "A new admin would outlast this browser's sign-in, so only a browser with the API token can add one.";
+
+const noRootKey = (world) =>
+  `The root key, which appoints admins, is not on ${world.ownName}. ` +
+  "Change admins where the mesh was created, or first run `smeg-cli root use FILE` on this machine.";
 
 export function removeDevice(client, device, changed) {
   open(
@@ -23,6 +27,7 @@ export function removeDevice(client, device, changed) {
     },
     true,
   );
+  closeWithout([device], `${device.name} had already been removed or evicted`);
 }
 
 export function evictDevice(client, device, changed) {
@@ -43,6 +48,7 @@ export function evictDevice(client, device, changed) {
     },
     true,
   );
+  closeWithout([device], `${device.name} had already been removed or evicted`);
 }
 
 // If the mesh would lose its last admin or its root key, shows a warning. The button has to be pressed once more.
@@ -90,6 +96,7 @@ export function evict(client, world, node, changed) {
     },
     true,
   );
+  closeWithout([...node.rows.values()], `${node.name} had already left or been evicted`);
 }
 
 // Reports when all online members have removed their tunnels, or which ones have not after ten seconds.
@@ -119,17 +126,22 @@ export function adminList(client, world, mesh, { admins, root }, changed) {
     button("Add an admin…", () => makeAdmin(client, world, [mesh], changed, null, admins)),
     admins.length > 1 && button("Delete the root key…", () => forgetRoot(client, world, mesh, changed), "danger"),
   ];
-  const noRootKey =
-    `The root key, which appoints admins, is not on ${world.ownName}. ` +
-    "Change admins where the mesh was created, or first run `smeg-cli root use FILE` on this machine.";
   return [
     table(admins, ["name", "since", "expires"], remove),
-    root ? h("p", { class: "beside" }, buttons) : hint(noRootKey),
+    root ? h("p", { class: "beside" }, buttons) : hint(noRootKey(world)),
   ];
 }
 
+// Offers to appoint a member in those of the `meshes` whose root key is on this machine.
+export async function appoint(client, world, meshes, changed, chosen) {
+  const answers = await Promise.all(meshes.map((mesh) => client.get(`/meshes/${mesh.id}/admins`)));
+  const withRootKey = meshes.filter((mesh, at) => answers[at].root);
+  if (!withRootKey.length) return open("Add an admin", [hint(noRootKey(world))], null);
+  makeAdmin(client, world, withRootKey, changed, chosen);
+}
+
 // Appoints the member `chosen`, or lets the user choose a member that is not among `admins`.
-export function makeAdmin(client, world, meshes, changed, chosen, admins = []) {
+function makeAdmin(client, world, meshes, changed, chosen, admins = []) {
   if (!client.hasApiToken) return open("Add an admin", [hint(NEEDS_API_TOKEN)], null);
   const isCandidate = ({ id, rows }) =>
     chosen ? id === chosen : rows.has(meshes[0].id) && !admins.some((row) => row.node === id);
@@ -137,7 +149,7 @@ export function makeAdmin(client, world, meshes, changed, chosen, admins = []) {
   if (!candidates.length) return open("Add an admin", [hint("All members are admins.")], null);
   const fields = [
     h("p", {}, "An admin can invite and evict, and change access rules, DNS records and permissions."),
-    meshes.length > 1 ? meshField(meshes) : null,
+    world.meshes.length > 1 ? meshField(meshes) : null,
     field("New admin", choice("node", candidates)),
   ];
   open("Add an admin", fields, "Make admin", async ({ mesh = meshes[0].id, node }) => {

@@ -21,14 +21,16 @@ export async function allowAndShowCommand(client, row, { exit = false, prefixes 
 }
 
 // A field in which the user chooses a member. `other()` returns its row, or null for this machine. `onchange` gets the
-// same value. `refresh` lists new members.
+// same value. `refresh` lists new members. Only an admin can grant permissions, so others
+// can choose only this machine.
 export function machineField(world, label, onchange) {
   const select = choice("machine", []);
   const keyOf = (row) => `${row.mesh} ${row.node}`;
   let rows = [];
   const other = () => rows.find((row) => keyOf(row) === select.value) ?? null;
   const refresh = () => {
-    rows = world.members.filter((node) => !node.marks.has("self")).flatMap((node) => [...node.rows.values()]);
+    const all = world.members.flatMap((node) => [...node.rows.values()]);
+    rows = all.filter((row) => !row.self && world.isAdminOf(row.mesh));
     rows.sort((one, next) => collator.compare(one.name, next.name));
     const inMesh = (row) => (world.meshes.length > 1 ? ` in ${world.meshName(row.mesh)}` : "");
     const others = rows.map((row) => [keyOf(row), readable(row.name) + inMesh(row)]);

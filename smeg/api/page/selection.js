@@ -1,7 +1,7 @@
 // Tags, evicts or forgets several machines. Each machine gets its own request, and every failure is reported.
 
 import { cancellations, checkRemovable } from "./access.js";
-import { allowCancel, choice, close, field, open } from "./dialog.js";
+import { allowCancel, choice, close, closeWithout, field, open } from "./dialog.js";
 import { readable } from "./names.js";
 import { hint } from "./panel.js";
 import { byId, collator, commands, count, errorText, h, plural, sleep, splitWords } from "./words.js";
@@ -82,6 +82,8 @@ function evict(client, lines, finish) {
     return forEach(lines, form, "Evicted", finish, (line) => evictOne(line, values.reason));
   };
   open(`Evict ${subject(lines)}?`, fields, "Evict", send, true);
+  const rows = lines.map(({ row }) => row);
+  closeWithout(rows, `${subject(lines)} had already left or been evicted`);
 }
 
 export function forget(client, lines, finish) {

@@ -40,13 +40,16 @@ export function serviceCards(context) {
   };
 }
 
+// The daemon has no name for a machine that has left or was evicted, and gives the start of its id.
+const providerName = ({ name, state }) => readable(state === "removed" ? `A former member (${name})` : name);
+
 function serviceList(context, services) {
   if (!services.length) return [empty("No services yet.")];
   const rows = services.flatMap((service) =>
     service.providers.map(({ name, state, reason, used, last_resort: isLastResort }, index) => ({
       ...service,
       name: readable(service.name),
-      provider: readable(name),
+      provider: providerName({ name, state }),
       state: used && state !== "daemon-down" ? "in use" : state,
       reason,
       isLastResort,
@@ -129,7 +132,8 @@ function outcome(answer) {
 
 // The fields of all options, filled from `service`. `read` returns them as the API takes them.
 function optionFields(world, meshId, service = { providers: [], ports: [], check: "", selection: "ordered" }) {
-  const providers = providerFields(() => memberOptions(world, meshId()), service.providers);
+  const former = service.providers.filter((one) => one.state === "removed").map((one) => [one.node, providerName(one)]);
+  const providers = providerFields(() => [...memberOptions(world, meshId()), ...former], service.providers);
   const input = (properties) => h("input", { autocomplete: "off", autocapitalize: "none", ...properties });
   const ports = input({ name: "ports", value: service.ports.join(", "), required: true, pattern: ".*[^\\s,].*" });
   const check = input({ name: "check", value: service.check, placeholder: "tcp" });

@@ -6,6 +6,7 @@ import { allowAndShowCommand, machineField } from "./other_machine.js";
 import { card, empty, hint, liveList } from "./panel.js";
 import { serviceCards } from "./services.js";
 import { furtherPermissions, stopButton, subnetPermissions } from "./permissions.js";
+import { ownSubnetLosses } from "./users.js";
 import { capitalized, h, stateWord } from "./words.js";
 
 const ABOUT = "A subnet router connects the mesh to a LAN whose machines do not run smegmesh.";
@@ -42,16 +43,7 @@ export function shareCards(context) {
 }
 
 function shareList(context, { shares, withheld }, permissions) {
-  const { client, changed } = context;
-  const stop = (share) =>
-    share.isOwn
-      ? requestButton(
-          "Stop sharing",
-          () => unshare(client, share.network),
-          () => changed(`${share.network} is no longer shared`),
-          "danger",
-        )
-      : stopButton(context, share, permissions);
+  const stop = (share) => (share.isOwn ? unshareButton(context, share) : stopButton(context, share, permissions));
   const status = (row) => (row.impairment ? "last resort" : stateWord(row.state));
   const inWords = (rows) => rows.map((row) => ({ ...row, isOwn: row.state === "self", state: status(row) }));
   const columns = COLUMNS.filter(([name]) => shares.some((row) => row[name]));
@@ -68,7 +60,13 @@ function shareList(context, { shares, withheld }, permissions) {
   ];
 }
 
-const unshare = (client, network) => client.request("DELETE", `/shares?network=${encodeURIComponent(network)}`);
+function unshareButton({ client, world, changed }, { network }) {
+  const ask = (losses) => {
+    const text = losses.join(" ") || `${network} is not advertised now.`;
+    askToUnshare(client, network, `Stop sharing ${network}?`, [text], changed);
+  };
+  return requestButton("Stop sharing…", () => ownSubnetLosses(client, world, network), ask, "danger");
+}
 
 function shareForm({ client, world, changed }) {
   const input = (name, placeholder, required) => h("input", { name, placeholder, required, autocomplete: "off" });
@@ -142,12 +140,17 @@ function askBeforeSharing(network, name, share) {
 }
 
 function offerToUnshare(client, network, warnings, changed) {
+  const paragraphs = warnings.map(({ message }) => `${capitalized(message)}.`);
+  askToUnshare(client, network, `Is this the right machine to share ${network}?`, paragraphs, changed);
+}
+
+function askToUnshare(client, network, title, paragraphs, changed) {
   open(
-    `Is this the right machine to share ${network}?`,
-    warnings.map(({ message }) => h("p", {}, `${capitalized(message)}.`)),
+    title,
+    paragraphs.map((text) => h("p", {}, text)),
     "Stop sharing",
     async () => {
-      await unshare(client, network);
+      await client.request("DELETE", `/shares?network=${encodeURIComponent(network)}`);
       close();
       changed(`${network} is no longer shared`);
     },

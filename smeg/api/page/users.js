@@ -14,6 +14,8 @@ const MAX_NAMES = 12;
 const ANY_SUBNET = "::/0"; // as a permission, also for IPv4
 
 const rowsIn = (world, mesh) => [...world.nodes.values()].flatMap((node) => node.rows.get(mesh) ?? []);
+const networksOf = (share) => [share.network, share.range].filter(Boolean);
+const isIn = (networks, inner) => networks.some((network) => contains(network, inner));
 
 function listed(names) {
   const sorted = [...new Set(names.map(readable))].sort(collator.compare);
@@ -84,7 +86,20 @@ export function exitUsersInWords(world, row) {
 // Sentences on who loses what if the member may no longer be an `exit` node, or share `prefixes`. Asks anew.
 export async function lossesOf(client, world, row, { exit = false, prefixes = [] }) {
   const exitLosses = exit && row.exit ? [await exitLoss(world, row)] : [];
-  return [...exitLosses, ...(prefixes.length ? await subnetLosses(client, world, row, prefixes) : [])];
+  const isRevoked = (network) => prefixes.includes(ANY_SUBNET) || isIn(prefixes, network);
+  const isLost = (share) => networksOf(share).some(isRevoked);
+  return [...exitLosses, ...(prefixes.length ? await subnetLosses(client, world, row, isLost) : [])];
+}
+
+// The same if this machine stops sharing `network`. Unlike a revocation, that leaves the shared subnets within it.
+export const ownSubnetLosses = (client, world, network) =>
+  inOwnMeshes(world, (row) => subnetLosses(client, world, row, (share) => share.network === network));
+
+async function inOwnMeshes(world, losses) {
+  const rows = world.ownRows;
+  const inMesh = (row, sentence) => (rows.length > 1 ? `${readable(world.meshName(row.mesh))}: ${sentence}` : sentence);
+  const lists = await Promise.all(rows.map(losses));
+  return rows.flatMap((row, at) => lists[at].map((sentence) => inMesh(row, sentence)));
 }
 
 async function exitLoss(world, row) {
@@ -96,13 +111,10 @@ async function exitLoss(world, row) {
   return withUnknown(names ? loss : `No user of the exit node ${name} was found.`, users, uncovered);
 }
 
-async function subnetLosses(client, world, row, prefixes) {
+async function subnetLosses(client, world, row, isLost) {
   const { shares } = await client.get("/shares");
-  const networksOf = (share) => [share.network, share.range].filter(Boolean);
-  const isIn = (networks, inner) => networks.some((network) => contains(network, inner));
-  const isRevoked = (network) => prefixes.includes(ANY_SUBNET) || isIn(prefixes, network);
   const inMesh = shares.filter((share) => share.mesh === world.meshName(row.mesh));
-  const lost = inMesh.filter((share) => share.node === row.node && networksOf(share).some(isRevoked));
+  const lost = inMesh.filter((share) => share.node === row.node && isLost(share));
   if (lost.length && !obstacle(world, row)) await world.answers.ask(connectionsPath(row));
   const { gap, passed, covers, incomplete } = logOf(world, row);
   return lost.map((share) => {

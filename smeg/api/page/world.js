@@ -159,12 +159,24 @@ export class World {
     return readable(this.status.name);
   }
 
+  get ownRows() {
+    return [...(this.self?.rows.values() ?? [])];
+  }
+
   ownRow(mesh) {
     return this.self?.rows.get(mesh);
   }
 
   isAdminOf(mesh) {
     return Boolean(this.ownRow(mesh)?.admin);
+  }
+
+  // Whether the machine of an earlier row is no longer in its mesh. Without its own row there, the page does not know.
+  isGone({ mesh, node, role, name }) {
+    if (!this.ownRow(mesh)) return false;
+    const rows = [...this.nodes.values()].flatMap((one) => one.rows.get(mesh) ?? []);
+    const isRenewed = (row) => role === "phone" && row.role === "phone" && row.name === name;
+    return !rows.some((row) => row.node === node || isRenewed(row));
   }
 
   meshesOf(node) {
