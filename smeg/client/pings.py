@@ -10,22 +10,19 @@ from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypedDict
 
-from smeg.client.granting import hint_with_admins
+from smeg.client.denials import denial_of_ping
 from smeg.client.overlay import Overlay
 from smeg.commands.declaration import Ask
 from smeg.commands.routes import Trace
-from smeg.commands.rules import ALLOWED
 from smeg.edges.netstack.client import ping_in_mesh
 from smeg.edges.system.commands import c_locale_environment
 from smeg.edges.system.install_hints import install_hint
-from smeg.errors import LocalError, Problem, suppress_codes
+from smeg.errors import LocalError
 
 MAX_PINGED = 8
 """How many members `up` and `rotate-key` ping at most."""
 _REPLY_TIMEOUT = 2
 """Seconds to wait for each reply."""
-_NO_VERDICT_CODES = ("unknown-node", "ambiguous-node", "documents-lost")
-"""The error codes with which the daemon says that it cannot evaluate the access rules for an address."""
 _SUMMARY = re.compile(r"(\d+) packets transmitted, (\d+) (?:packets )?received")
 _RTTS = re.compile(r"= ([\d.]+)/([\d.]+)/([\d.]+)")
 
@@ -63,26 +60,6 @@ def ping_destination(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
     if denial:
         result["notes"] = [*result["notes"], denial.message, denial.hint]
     return result
-
-
-def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
-    """The problem if the access rules of a mesh on the path deny pings from this node. Otherwise None."""
-    verdict = None
-    with suppress_codes(*_NO_VERDICT_CODES):
-        verdict = ask(ALLOWED({"destination": path["destination"], "port": "icmp"}))
-    if not verdict or verdict["allowed"]:
-        return None
-    is_mesh_on_path = any(step["mesh"] == verdict["mesh"] for step in path["steps"])
-    if not is_mesh_on_path:
-        return None
-
-    source = verdict["from"]
-    mesh = verdict["mesh"]
-    others = "" if verdict["services"] == "nothing" else f"; they allow only {verdict['services']}"
-    message = f"the access rules (ACL) of {mesh} block ping from {source} to {verdict['to']}{others}"
-    rule = f"- {{from: {source}, to: {verdict['to']}, ports: icmp}}"
-    hint = f"to allow ping, run `smeg-cli rules edit {mesh}` on an admin, and add `{rule}`"
-    return Problem("denied", "; ".join((message, *verdict["notes"])), hint_with_admins(ask, mesh, hint))
 
 
 def ping_without_kernel(proxy_socket: str, path: Trace, count: int) -> Iterator[str]:

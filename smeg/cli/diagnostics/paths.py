@@ -13,9 +13,10 @@ from smeg.cli.output import ago, cell_text, print_labelled, print_message, sanit
 from smeg.cli.parameters import NODE, NODE_OR_DEVICE, MeshArgument
 from smeg.cli.program import FAILED, report, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.denials import denial_of_everything, denial_of_ping
+from smeg.client.outside_names import by_name_or_its_address
 from smeg.client.overlay import Overlay
 from smeg.client.pings import (
-    denial_of_ping,
     parse_ping_summary,
     ping_command,
     ping_destination,
@@ -37,7 +38,8 @@ from smeg.edges.system.argument_types import BoundedInt
 def why(settings: CliSettings, source: str | None, destination: str, port: str | None, node: str | None) -> None:
     """Explain how packets reach a name or an address, or why they do not.
 
-    The command lists each hop and why it was chosen, and checks that against the kernel's routes.
+    The command lists each hop and why it was chosen, and checks that against the kernel's routes. It says if
+    the access rules block all connections. DESTINATION is a member, a device, a service, any DNS name or an address.
 
     With --port or SOURCE, it shows instead which access rule lets SOURCE (by default this node) reach DESTINATION. If
     SOURCE is this node, it also tries to connect to a TCP port. The exit status is 0 whatever the answer is.
@@ -52,11 +54,37 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
         path_of_member(settings, node, destination)
         return
     if source is None and port is None:
-        settings.show(settings.ask(WHY({"destination": destination})), _show_path_and_lans)
+        _explain_path(settings, destination)
+    else:
+        _explain_access(settings, source, destination, port)
+
+
+def _explain_access(settings: CliSettings, source: str | None, destination: str, port: str | None) -> None:
+    def check(to: str) -> PortProbeResult:
+        connection: Connection = {"source": source, "destination": to, "port": port}
+        return probe_port(settings.ask, connection, settings.ask(ALLOWED(connection)))
+
+    result, notes = by_name_or_its_address(check, destination)
+    result["notes"] = [*notes, *result["notes"]]
+    settings.show(result, _show_port_test)
+
+
+def _explain_path(settings: CliSettings, destination: str) -> None:
+    path, notes = by_name_or_its_address(lambda to: settings.ask(WHY({"destination": to})), destination)
+    path["notes"] = [*notes, *path["notes"]]
+    denial = denial_of_everything(settings.ask, path)
+    if settings.machine_format is not None:
+        if denial:
+            path["notes"] += filter(None, (denial.message, denial.hint))
+        settings.write(path)
         return
-    connection: Connection = {"source": source, "destination": destination, "port": port}
-    verdict = settings.ask(ALLOWED(connection))
-    settings.show(probe_port(settings.ask, connection, verdict), _show_port_test)
+
+    _show_path_and_lans(path)
+    if denial:
+        click.echo()
+        print_labelled("refused", denial.message, "red")
+        if denial.hint:
+            print_labelled("hint", denial.hint, "cyan")
 
 
 def _show_path_and_lans(result: Trace) -> None:
