@@ -109,7 +109,7 @@ def _record_hints(inventory: Inventory, names: Collection[str]) -> Iterator[str]
         target = records[name].target if name in records and records[name].is_exact else None
         if isinstance(target, SubnetHost):
             yield f"{name} is a DNS record, so give its address {target.address}"
-        elif target is not None and target in members:
+        elif isinstance(target, bytes) and target in members:
             yield f"{name} is a DNS record, so give its member {members[target].record.name}"
 
 

@@ -25,7 +25,7 @@ class NameRow(TypedDict):
     forwarded: bool
     """Whether the target is the DNS server of this domain."""
     target: str
-    """The name of a member, or the address of a machine at its site."""
+    """The name of a member, or the address of a machine at its site or beyond a bridge."""
     node: str | None
     """The id of the member, if the target is a member."""
     site: str | None
@@ -36,7 +36,7 @@ class NameRow(TypedDict):
     state: NameState
     """Whether the name works on this host. With `not-accepted`, the host has not accepted the domain. With `needs-dns`,
     the name needs DNS, but the host has only a hosts file. With `not-served`, the host has neither. With `no-target`,
-    the member is gone, or the network is not shared. With `endpoint`, the name keeps its public meaning, because it is
+    the member or bridge is gone, or the network is not shared. With `endpoint`, the name keeps its public meaning, as
     the endpoint of a member. With `not-found`, a lookup through the host's resolver has failed. With `unchecked`, the
     daemon does not provide the name yet, or has no result of such a lookup. With userspace networking, a name is
     `proxy-only`, and a forwarded domain `needs-kernel`."""
@@ -75,7 +75,8 @@ class DomainArguments(TypedDict):
 
 class TargetArguments(InMesh):
     target: Annotated[str, Constraints("name or id", example="web")]
-    """A member, or the IPv4 address of a machine in a shared subnet. A DNS server may end in `:PORT`."""
+    """A member, or the IPv4 address of a machine in a shared subnet. A DNS server may end in `:PORT`. A record
+    may also have the IPv6 address of a machine beyond a bridge."""
     site: NotRequired[Annotated[str, Constraints("dns label", example="office")] | None]
     """The site of the target machine. It is needed if several sites have the same address. For a DNS server that is
     a member, it is the site whose addresses are in the answers."""
@@ -146,7 +147,7 @@ ADD_SERVICE_ADDRESS = Command(
 )  # fmt: skip
 ADD_NAME = Command(
     "add-name", AddRecordRequest, ChangedName,
-    "Add a DNS record for a member, or an address in a shared subnet. Needs the mesh's admin key on this node.",
+    "Add a DNS record for a member, or a shared or bridged address. Needs the mesh's admin key on this node.",
     actor="mesh", effect="update", requires=("documents",), http=Http("PUT /meshes/{mesh}/names/{name}"),
 )  # fmt: skip
 FORWARD_DOMAIN = Command(

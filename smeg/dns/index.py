@@ -125,7 +125,7 @@ class MeshNames:
             return (key,)
         if label in self.dns_records:
             target = self.dns_records[label].target
-            if isinstance(target, SubnetHost) or target not in self.members:
+            if isinstance(target, SubnetHost | IPv6Address) or target not in self.members:
                 return ()
             return (target,)
 

@@ -1,6 +1,6 @@
 """Looks up the names and addresses of one mesh for the DNS zone, from the latest state of its members and routes.
 
-A DNS record targets a member or a `SubnetHost`: a host in a subnet that a member shares. A *site* labels that subnet,
+A DNS record targets a member, a bridged address, or a `SubnetHost` in a shared subnet. A *site* labels that subnet,
 and has a mapped subnet (1:1 NAT), through which the host is reachable even if its real address is ambiguous.
 IPv6 addresses come first in every tuple. IPv4 addresses are *shown* (served) only if all members are to have one.
 """
@@ -16,7 +16,7 @@ from smeg.documents.keys import NodeKey
 from smeg.model.addressing.ipv4 import ALL_IPV4, mapped
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.load_balancing import is_part_of_default
-from smeg.model.settings.dns_records import DnsRecord, DnsRecords, SubnetHost
+from smeg.model.settings.dns_records import DnsRecord, DnsRecords, RecordTarget, SubnetHost
 
 
 class NamedMesh:
@@ -41,6 +41,7 @@ class NamedMesh:
         self.index.dns_records = self.dns_records.labels
         changed = self.index.set_members(facts.members)
         changed |= self.index.devices.replace_all(facts.devices, facts.device_tenures)
+        changed |= before.bridged_targets != facts.bridged_targets
         old_addressing = (before.network, before.shown_host_numbers, before.sites)
         return changed or old_addressing != (facts.network, facts.shown_host_numbers, facts.sites)
 
@@ -100,15 +101,19 @@ class NamedMesh:
         claimants = self.facts.numbers.publishers.get(host_number, ())
         return next((key for key in claimants if key in self.facts.shown_host_numbers), None)
 
-    def addresses_of(self, target: NodeKey | SubnetHost) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The addresses for an answer. Empty if the member is gone, or the subnet is not shared."""
+    def addresses_of(self, target: RecordTarget) -> tuple[IPv4Address | IPv6Address, ...]:
+        """The addresses for an answer. Empty if the member or the bridge is gone, or the subnet is not shared."""
+        if isinstance(target, IPv6Address):
+            return (target,) if target in self.facts.bridged_targets else ()
         if not isinstance(target, SubnetHost):
             return self.member_addresses((target,)) if target in self.index.members else ()
         address = target.address if self.is_reached_directly(target) else self.facts.sites.address_of(target)
         return () if address is None else (address,)
 
-    def is_local(self, target: NodeKey | SubnetHost) -> bool:
+    def is_local(self, target: RecordTarget) -> bool:
         """Whether the target is this node, a service that it serves to itself, or in a subnet that it shares."""
+        if isinstance(target, IPv6Address):
+            return False
         if isinstance(target, SubnetHost):
             served = (service for service in self.routing.service_addresses if service.record.target == target)
             if any(map(self.routing.uses_own_offer, served)):
@@ -120,16 +125,16 @@ class NamedMesh:
         own_keys = filter(self.is_local, self.index.members_named(label))
         return any(self.index.members[key].record.name == label for key in own_keys)
 
-    def is_reached_directly(self, target: NodeKey | SubnetHost) -> bool:
+    def is_reached_directly(self, target: RecordTarget) -> bool:
         """Whether those who query this zone reach the target without the mesh."""
         return not self._for_devices and self.is_local(target)
 
-    def server_addresses(self, server: NodeKey | SubnetHost) -> tuple[IPv4Address | IPv6Address, ...]:
+    def server_addresses(self, server: RecordTarget) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses at which this node queries a DNS server. Empty while the mesh has no route there, because an
         exit node would then send the query to the internet."""
-        if not isinstance(server, SubnetHost):
+        if not isinstance(server, SubnetHost | IPv6Address):
             return () if self.index.is_pruned(server) else self.addresses_of(server)
-        if self.is_local(server):
+        if isinstance(server, SubnetHost) and self.is_local(server):
             return (server.address,)
         return tuple(filter(self.has_route_to, self.addresses_of(server)))
 

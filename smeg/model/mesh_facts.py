@@ -25,6 +25,7 @@ from smeg.model.devices.numbers import device_addresses
 from smeg.model.membership.annex_table import Annexes, AnnexTable, annexes_with_label
 from smeg.model.membership.members import Members
 from smeg.model.membership.precedence import Tenure, tenure_of
+from smeg.model.routes.advertisement_labels import bridged_networks
 from smeg.model.routes.shares import (
     Share,
     allowed_shares,
@@ -35,7 +36,7 @@ from smeg.model.routes.shares import (
 from smeg.model.routes.site_order import RouterRanks, first_sites, router_ranks
 from smeg.model.routes.sites import Sites
 from smeg.model.service_permissions import ServicePermissions
-from smeg.model.settings.dns_records import SubnetHost
+from smeg.model.settings.dns_records import RecordTarget, SubnetHost
 from smeg.model.settings.guest_members import GuestMembers
 from smeg.model.settings.merged_state import NO_CLOCK
 from smeg.model.settings.settings_in_force import SettingsInForce
@@ -118,10 +119,12 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     def router_ranks(self) -> RouterRanks:
         return router_ranks(self.members, self.annexes, self.shares)
 
-    def sites_of(self, host: NodeKey | SubnetHost) -> list[str]:
+    def sites_of(self, host: RecordTarget) -> list[str]:
         """The site (named location) of a host in a shared subnet, or the sites at which a member shares subnets."""
         if isinstance(host, SubnetHost):
             return [host.site]
+        if isinstance(host, IPv6Address):
+            return []
         return [each.site for each in self.shares.get(host, ())]
 
     @cached_property
@@ -148,6 +151,21 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
             if network not in held:
                 mapped_subnets[service.name, network] = network
         return Sites(mapped_subnets, first_sites(self.shares, self.router_ranks))
+
+    @cached_property
+    def _bridged_networks(self) -> frozenset[IPv6Network]:
+        of_members = (annexes for key, annexes in self.annexes.items() if key in self.members)
+        return frozenset(network for annexes in of_members for network in bridged_networks(annexes))
+
+    def is_bridged(self, address: IPv6Address) -> bool:
+        """Whether a member, even an offline one, advertises a route to this address through another mesh."""
+        return any(address in network for network in self._bridged_networks)
+
+    @cached_property
+    def bridged_targets(self) -> frozenset[IPv6Address]:
+        """The addresses in DNS records to which a bridge leads."""
+        targets = (record.target for record in self.settings.dns_records.by_key.values())
+        return frozenset(each for each in targets if isinstance(each, IPv6Address) and self.is_bridged(each))
 
     @cached_property
     def listings_with_evicted(self) -> Mapping[bytes, list[Listing]]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Address
 
 from actors.control.reports.members.rows import device_rows, member_rows
 from actors.control.reports.shared.lookup import Host
@@ -27,7 +27,7 @@ def describe_host_or_record(cache: StatusCache, text: str | None, mesh: str | No
     if match is None:
         return _host_details(cache, lookup.host(text), now, wall)
 
-    # The text names a DNS record, whose target is an IPv4 address or a member.
+    # The text names a DNS record, whose target is an address or a member.
     result = _empty_details(match.view)
     try:
         target = lookup.target(match)
@@ -36,6 +36,8 @@ def describe_host_or_record(cache: StatusCache, text: str | None, mesh: str | No
     else:
         if isinstance(target, IPv4Address):
             result["ipv4"] = str(target)
+        elif isinstance(target, IPv6Address):
+            result["address"] = str(target)
         else:
             result = _host_details(cache, Host(match.view, match.view.table[target].address), now, wall)
     return {**result, "given_name": cache.names(match.view).row(match.record)}

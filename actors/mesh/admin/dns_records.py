@@ -8,7 +8,7 @@ wildcard and final dot, it is the record's `base`. A *site* names a location, an
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from ipaddress import ip_network
+from ipaddress import IPv4Address, IPv6Address, ip_network
 
 from actors.mesh.admin.name_targets import TargetFinder
 from actors.mesh.admin.service_definitions import define_service, service_changes, service_warnings
@@ -22,7 +22,7 @@ from smeg.acl.services import read_service
 from smeg.acl.verdicts import Evaluator
 from smeg.commands import names as commands
 from smeg.dns.external_domains import endpoint_names
-from smeg.dns.record_warnings import access_denied_warning, incomplete_name_warnings
+from smeg.dns.record_warnings import access_denied_warning, incomplete_name_warnings, old_version_warnings
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import MAX_TIME
 from smeg.documents.keys import NodeKey
@@ -60,6 +60,7 @@ class DnsRecordCommands:
         warnings = incomplete_name_warnings(self._context.facts, record, self._directory.mesh_name, self._zone)
         documents, response = self._write(record.key, record)
         response["warnings"] += warnings
+        response["warnings"] += old_version_warnings(self._context.facts, record)
         return self._with_ended_services(record.key, documents, response)
 
     @method_handles(commands.ADD_SERVICE_ADDRESS)
@@ -279,7 +280,11 @@ def members_denied_access(context: MeshContext, server: dns_records.DnsServer) -
     facts = context.facts
     host = server.host
     rules = effective_rules(facts)
-    address = facts.sites.address_of(host) if isinstance(host, SubnetHost) else directory.all_members()[host].address
+    address: IPv4Address | IPv6Address | None
+    if isinstance(host, SubnetHost):
+        address = facts.sites.address_of(host)
+    else:
+        address = host if isinstance(host, IPv6Address) else directory.all_members()[host].address
     if rules.is_open or address is None:
         return []
 

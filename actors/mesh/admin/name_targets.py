@@ -3,6 +3,7 @@
 A target is a member, given by name, FQDN, id or address, or a `SubnetHost`: a host in a subnet that a member shares. A
 *site* tells overlapping shared subnets apart. A record's `key` is its name: relative to the mesh's zone (`wiki`), or
 with a final dot if it is outside that zone (`office.lan.`). The name of a service stands for its address.
+The target of a record may also be the IPv6 address of a machine beyond a bridge.
 """
 
 from __future__ import annotations
@@ -35,12 +36,25 @@ class TargetFinder:
 
     def address_record(self, key: str, text: str) -> DnsRecord:
         with about_field("target"):
-            target = self._find(text)
+            target = self._bridged_address(text) or self._find(text)
         if self._site and not isinstance(target, SubnetHost):
-            raise LocalError("bad-argument", f"{text[:60]!r} is a member", "a name of a member needs no site").about(
-                "site"
-            )
+            kind = "a bridged address" if isinstance(target, IPv6Address) else "a member"
+            hint = f"a name of {kind} needs no site"
+            raise LocalError("bad-argument", f"{text[:60]!r} is {kind}", hint).about("site")
         return DnsRecord(key, target)
+
+    def _bridged_address(self, text: str) -> IPv6Address | None:
+        """None unless the text is an IPv6 address that no member has."""
+        try:
+            address = IPv6Address(IPv6Address(text.strip().removeprefix("[").removesuffix("]")).packed)  # No scope.
+        except ValueError:
+            return None
+        if member_at(self._context, str(address)) is not None:
+            return None
+        if not self._context.facts.is_bridged(address):
+            message = f"no member has the address {address}, and no bridge leads to it"
+            raise LocalError("bad-argument", message, "`smeg-cli routes` lists the prefixes beyond bridges")
+        return address
 
     def split_dns_record(self, key: str, first_text: str, second_text: str | None) -> DnsRecord:
         with about_field("target"):

@@ -26,7 +26,7 @@ from smeg.model.routes.advertised_routes import may_advertise
 from smeg.model.routes.advertisement_labels import originated_networks
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.withheld_offers import withheld_offers
-from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name
+from smeg.model.settings.dns_records import DnsRecord, full_name
 from smeg.model.settings.owners import without_owner
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.domains import DEFAULT_ZONE
@@ -126,7 +126,7 @@ class _StaleReferences:
 
     def dns_records(self) -> Iterator[Problem]:
         for record in self._settings.dns_records.by_key.values():
-            hosts = (each.host for each in record.servers if not isinstance(each.host, SubnetHost))
+            hosts = (each.host for each in record.servers if isinstance(each.host, bytes))
             old = [self._removed[key].record.name for key in hosts if key in self._removed]
             if not old:
                 continue

@@ -61,6 +61,7 @@ function typeAndTarget({ target, node, forwarded, servers, site, served_by: prov
   const at = site ? ` at ${site}` : "";
   if (forwarded) return { type: "Split DNS", target: readable(servers.join(", ") + at) };
   if (providers.length) return { type: "Service", target: `${target} on ${providers.map(readable).join(", ")}` };
+  if (!node && !site) return { type: "Bridged host", target: readable(target) };
   return { type: node ? "Machine" : "Subnet host", target: readable(target + at) };
 }
 

@@ -117,3 +117,13 @@ def originated_networks(node: NodeKey, annexes: Mapping[str, Annex]) -> list[IPv
             if is_originator and not is_default_route:
                 found.append(prefix)
     return found
+
+
+def bridged_networks(annexes: Mapping[str, Annex]) -> list[IPv6Network]:
+    """The meshes and subnets that a member advertises as a bridge, without the default route."""
+    found = []
+    for prefix, annex in advertised(annexes).items():
+        with suppress(RemoteError):  # `member_advertisements.py` reports malformed advertisements.
+            if prefix.prefixlen > 0 and read_advertisement(prefix, annex).is_bridged:
+                found.append(prefix)
+    return found

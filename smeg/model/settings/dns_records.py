@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cached_property
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Address
 
 from msgspec import Struct
 
@@ -38,13 +38,27 @@ class SubnetHost(Struct, frozen=True):
     address: IPv4Address
 
 
+type RecordTarget = NodeKey | SubnetHost | IPv6Address
+"""A member, a host in a shared subnet, or the address of a machine beyond a bridge."""
+
+
+def target_text(target: RecordTarget, member_name: Callable[[NodeKey], str]) -> str:
+    """Format a target as an argument of `smeg-cli name add`."""
+    match target:
+        case SubnetHost():
+            return str(target.address)
+        case IPv6Address():
+            return str(target)
+    return member_name(target)
+
+
 class DnsServer(Struct, frozen=True):
-    host: NodeKey | SubnetHost
+    host: RecordTarget
     port: int = DNS_PORT
 
     def text(self, member_name: Callable[[NodeKey], str]) -> str:
         """Format the server as an argument of `smeg-cli name forward`."""
-        host = str(self.host.address) if isinstance(self.host, SubnetHost) else member_name(self.host)
+        host = target_text(self.host, member_name)
         return host if self.port == DNS_PORT else f"{host}:{self.port}"
 
 
@@ -60,7 +74,7 @@ class SplitDnsOptions(Struct, frozen=True):
 
 class DnsRecord(Struct, frozen=True):
     key: str
-    target: NodeKey | SubnetHost
+    target: RecordTarget
     is_forwarded: bool = False
     """Whether this is a split DNS domain: the target is the DNS server for the name and for all names below it."""
     forwarding: SplitDnsOptions = SplitDnsOptions()

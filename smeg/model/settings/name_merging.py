@@ -12,7 +12,7 @@ import zlib
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Address
 from typing import Annotated
 
 import msgspec
@@ -21,7 +21,14 @@ from msgspec import Meta, Struct
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.documents.version_vectors import ChangeId, has_seen
-from smeg.model.settings.dns_records import DnsRecord, DnsRecords, SplitDnsOptions, SubnetHost, checked_key
+from smeg.model.settings.dns_records import (
+    DnsRecord,
+    DnsRecords,
+    RecordTarget,
+    SplitDnsOptions,
+    SubnetHost,
+    checked_key,
+)
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.util.dns_labels import label
 from smeg.util.replacing import replace
@@ -32,6 +39,10 @@ MAX_REMOVED = 256
 """Tombstones that a version keeps, so that they win against the changes of a partitioned admin."""
 MAX_UNPACKED = 1024 * 1024
 """In bytes."""
+_BRIDGED = b"smeg bridged ip6"
+"""These 16 bytes and a bridged address take the place of a member's key. Nobody can generate a key that begins so.
+1.9.0 drops all records if one target has a new form, and strips new fields when it signs. This one it keeps, as the
+record of a former member."""
 _Index = Annotated[int, Meta(ge=0)]
 OptionsByWrite = Mapping[tuple[str, ChangeId], SplitDnsOptions]
 """The options of split DNS domains, by the key and the change id of their writes."""
@@ -151,14 +162,18 @@ def unpack(value: bytes) -> Mapping[str, RecordWrite] | None:
     return writes
 
 
-def packed_target(target: NodeKey | SubnetHost) -> PackedTarget:
+def packed_target(target: RecordTarget) -> PackedTarget:
+    if isinstance(target, IPv6Address):
+        return PackedTarget(_BRIDGED + target.packed)
     if isinstance(target, SubnetHost):
         return PackedTarget(site=target.site, address=str(target.address))
     return PackedTarget(target)
 
 
-def read_target(target: PackedTarget) -> NodeKey | SubnetHost:
+def read_target(target: PackedTarget) -> RecordTarget:
     """Raises `ValueError`."""
+    if target.member.startswith(_BRIDGED):
+        return IPv6Address(target.member.removeprefix(_BRIDGED))
     if len(target.member) == KEY_BYTES:
         return NodeKey(target.member)
     return SubnetHost(label(target.site), IPv4Address(target.address))

@@ -21,7 +21,7 @@ from smeg.documents.version_vectors import ChangeId
 from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import key_in_setting_name, name_and_reason
 from smeg.model.settings import reaches, restrictions, service_addresses, split_dns_options, tags
-from smeg.model.settings.dns_records import DNS_PORT, SplitDnsOptions, SubnetHost
+from smeg.model.settings.dns_records import DNS_PORT, SplitDnsOptions, SubnetHost, target_text
 from smeg.model.settings.name_merging import RecordWrite, unpack
 from smeg.model.settings.tag_merging import signed_tags
 from smeg.problems.clock_check import utc_text
@@ -145,7 +145,9 @@ def _describe(write: RecordWrite, member_name: MemberName) -> str:
     if record is None:
         return f"{name} is removed"
     target = record.target
-    destination = f"{target.address} at {target.site}" if isinstance(target, SubnetHost) else member_name(target)
+    destination = target_text(target, member_name)
+    if isinstance(target, SubnetHost):
+        destination += f" at {target.site}"
     return f"{name} is forwarded to {destination}" if record.is_forwarded else f"{name} leads to {destination}"
 
 

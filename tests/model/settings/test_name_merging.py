@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import zlib
+from ipaddress import IPv6Address
 from random import Random
 
 import pytest
@@ -10,7 +11,7 @@ import pytest
 from smeg.documents.signed_settings import MAX_VALUE_BYTES
 from smeg.model.settings import split_dns_options
 from smeg.model.settings.dns_records import MAX_NAMES, DnsRecord
-from smeg.model.settings.name_merging import MAX_REMOVED, RecordWrite, pack, unpack
+from smeg.model.settings.name_merging import MAX_REMOVED, RecordWrite, pack, packed_target, unpack
 from tests.helpers.builders import WALL
 
 
@@ -41,3 +42,11 @@ def test_damaged_details_of_a_forwarded_domain_are_not_read(field: bytes) -> Non
     entry = b'[{"key":"lan.","admin":"","version":1,%s}]'
     assert split_dns_options.unpack(zlib.compress(entry % b'"port":1'))
     assert split_dns_options.unpack(zlib.compress(entry % field)) is None
+
+
+def test_a_bridged_address_is_stored_as_a_key_which_1_9_keeps_when_it_signs() -> None:
+    address = IPv6Address("fd12:3456::7")
+    as_key = packed_target(address).member
+    assert len(as_key) == 32
+    signed_by_1_9 = pack({"erp": RecordWrite("erp", DnsRecord("erp", as_key), (b"a", 1), WALL)})
+    assert unpack(signed_by_1_9) == {"erp": RecordWrite("erp", DnsRecord("erp", address), (b"a", 1), WALL)}

@@ -8,6 +8,7 @@ A record is exact, a wildcard, or forwarded (a split DNS domain). Its `base` is 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from ipaddress import IPv6Address
 
 from actors.control.reports.shared.mesh_view import MeshView
 from smeg.commands.names import NameList, NameRow, NameState
@@ -15,11 +16,10 @@ from smeg.commands.values import problem_row
 from smeg.dns.external_domains import ExternalDomains
 from smeg.dns.index import may_be_written
 from smeg.documents.addresses import node_id
-from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.messages import CheckResult, DnsRecordsApplied
 from smeg.model.membership.name_resolution import names_of
-from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name
+from smeg.model.settings.dns_records import DnsRecord, RecordTarget, SubnetHost, full_name
 from smeg.problems import names as problems
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.util.domains import closest, outermost
@@ -141,6 +141,10 @@ class NamesReport:
             target = str(record.target.address)
             node = None
             site = record.target.site
+        elif isinstance(record.target, IPv6Address):
+            target = str(record.target)
+            node = None
+            site = ""
         else:
             target = self._view.display_name(record.target)
             node = node_id(record.target)
@@ -157,7 +161,9 @@ class NamesReport:
             "state": self._state(record),
         }
 
-    def _exists(self, target: NodeKey | SubnetHost) -> bool:
+    def _exists(self, target: RecordTarget) -> bool:
+        if isinstance(target, IPv6Address):
+            return target in self._view.facts.bridged_targets
         if isinstance(target, SubnetHost):
             return self._view.facts.sites.address_of(target) is not None
         return target in self._view.table
@@ -182,6 +188,8 @@ class NamesReport:
         return "active" if result is CheckResult.FOUND else "not-found"
 
     def _fits_hosts_file(self, record: DnsRecord) -> bool:
+        if isinstance(record.target, IPv6Address):
+            return record.is_exact and may_be_written(record.target)
         address = self._view.facts.sites.address_of(record.target) if isinstance(record.target, SubnetHost) else None
         return record.is_exact and (address is None or may_be_written(address))
 

@@ -73,13 +73,13 @@ class Lookup(Struct, frozen=True):
         if match is None:
             return text
         target = self.target(match)
-        if isinstance(target, IPv4Address):
+        if isinstance(target, IPv4Address | IPv6Address):
             return str(target)
         return f"{node_id(target)}.{match.view.name}.{self.zone}"
 
-    def target(self, match: RecordMatch) -> NodeKey | IPv4Address:
-        """The record's target: a member, or the address of a host in a shared subnet. Equal subnets are told apart by
-        their site, the name of their location. Raises `LocalError`."""
+    def target(self, match: RecordMatch) -> NodeKey | IPv4Address | IPv6Address:
+        """The record's target: a member, or the address of a host in a shared subnet or beyond a bridge. Equal subnets
+        are told apart by their site, the name of their location. Raises `LocalError`."""
         view = match.view
         target = match.record.target
         name = self._full_name(match)
@@ -92,6 +92,10 @@ class Lookup(Struct, frozen=True):
             raise LocalError("unknown-node", message, hint)
 
         hint = "`smeg-cli name list` shows the names"
+        if isinstance(target, IPv6Address):
+            if target not in view.facts.bridged_targets:
+                raise LocalError("unknown-node", f"{name} points to {target}, to which no bridge leads now", hint)
+            return target
         if not isinstance(target, SubnetHost):
             if target not in view.table:
                 raise LocalError("unknown-node", f"{name} points to a node that is no longer a member", hint)
