@@ -70,6 +70,9 @@ def ask_to_revoke(page: Page, subnet: str) -> str:
 
 
 def test_a_machine_names_its_users_before_it_stops_its_own_offers(browser: Browser, home: Home) -> None:
+    wait_for("vps knows the exit node", lambda: home.vps.call("exits")["exits"] != [], 20)
+    home.vps.cli_in_process("exit", "use")
+    wait_for("vps reaches the internet", lambda: fetches(home.vps.host, WEB_4), 30)
     for address in PRINTERS.values():
         wait_for(f"laptop reaches {address}", lambda address=address: fetches(home.laptop.host, address), 30)
     with api_service(control_socket(home.gate.host)) as api, opened(browser, api) as page:
@@ -79,6 +82,14 @@ def test_a_machine_names_its_users_before_it_stops_its_own_offers(browser: Brows
             page.get_by_role("row").filter(has_text=subnet).get_by_role("button", name="Stop sharing…").click()
             assert f"\nlaptop would lose {subnet} through gate.\n" in dialog.inner_text()
             press(page, "Cancel")
+        press(page, "Stop offering gate…")
+        assert "vps would lose internet access through gate." in dialog.inner_text()
+        assert home.gate.call("exits")["offers"]
+        press(page, "Stop offering")
+        wait_for("gate has stopped", lambda: not home.gate.call("exits")["offers"], 20)
+    home.vps.cli_in_process("exit", "off")
+    home.gate.cli_in_process("exit", "offer")
+    wait_for("vps knows it again", lambda: home.vps.call("exits")["exits"] != [], 20)
 
 
 def test_only_the_users_of_a_subnet_are_named_and_then_lose_it(browser: Browser, home: Home) -> None:

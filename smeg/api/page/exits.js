@@ -1,13 +1,13 @@
 // Chooses the exit node of this machine, and adds and revokes exit nodes.
 
-import { form, requestButton } from "./dialog.js";
+import { close, form, open, requestButton } from "./dialog.js";
 import { exitOptions, useExit } from "./exit_options.js";
 import { table } from "./lookups.js";
 import { allowAndShowCommand, machineField } from "./other_machine.js";
 import { card, empty, hint, liveList } from "./panel.js";
 import { exitPermissions, furtherPermissions, revokeButtonFor } from "./permissions.js";
 import { reportPath } from "./questions.js";
-import { exitUsersInWords } from "./users.js";
+import { exitUsersInWords, ownExitLosses } from "./users.js";
 import { clock, h, stateWord } from "./words.js";
 
 const ABOUT =
@@ -21,7 +21,7 @@ export function exitCards(context) {
   // This machine's last report says which exit nodes it uses, so a new choice outdates it.
   const followOwnUse = ({ exits }) => {
     const used = exits.flatMap((exit) => (exit.used ? exit.node : [])).join();
-    if (used !== lastUsed) for (const row of ownRows(context.world)) context.world.answers.forget(reportPath(row));
+    if (used !== lastUsed) for (const row of context.world.ownRows) context.world.answers.forget(reportPath(row));
     lastUsed = used;
   };
   return {
@@ -31,15 +31,13 @@ export function exitCards(context) {
       const present = await context.client.get("/exits");
       followOwnUse(present);
       const users = present.exits.map((exit) => usersOf(context.world, exit));
-      const ownExits = ownRows(context.world).filter((row) => row.exit);
+      const ownExits = context.world.ownRows.filter((row) => row.exit);
       const ownUsers = ownExits.map((row) => exitUsersInWords(context.world, row));
       options.show(present);
       list.show([present, context.world.ownName, users, ownUsers, exitPermissions(context.world)]);
     },
   };
 }
-
-const ownRows = (world) => [...(world.self?.rows.values() ?? [])];
 
 function usersOf(world, exit) {
   const mesh = world.meshes.find(({ name }) => name === exit.mesh);
@@ -56,12 +54,11 @@ function exitList(context, options, present, own, users, ownUsers, permissions) 
   const { client, changed } = context;
   const { uses, offers, paused_until: pausedUntil, exits, withheld, exceptions } = present;
   const isSet = Boolean(uses || pausedUntil);
-  const stop = (label, path, message, kind) =>
+  const stop = (label, path, message) =>
     requestButton(
       label,
       () => client.request("DELETE", path),
       () => changed(message),
-      kind,
     );
   const use = ({ node, name }) =>
     requestButton(
@@ -75,7 +72,7 @@ function exitList(context, options, present, own, users, ownUsers, permissions) 
   const buttons = [
     isSet && stop("Stop using it", "/exits/used", `${own} no longer uses an exit node`),
     isSet && stop("Pause for 5 minutes", "/exits/used?for=5m", `${own} bypasses the exit node for 5 minutes`),
-    offers && stop(`Stop offering ${own}`, "/exits/own", `${own} is no longer an exit node`, "danger"),
+    offers && stopOfferingButton(context, own),
   ].filter(Boolean);
   return [
     rows.length
@@ -93,6 +90,19 @@ function exitList(context, options, present, own, users, ownUsers, permissions) 
     pausedUntil && hint(`The exit node is paused until ${clock(pausedUntil)}.`),
     buttons.length && h("p", { class: "beside" }, buttons),
   ];
+}
+
+function stopOfferingButton({ client, world, changed }, own) {
+  const send = async () => {
+    await client.request("DELETE", "/exits/own");
+    close();
+    changed(`${own} is no longer an exit node`);
+  };
+  const ask = (losses) => {
+    const fields = [h("p", {}, losses.join(" ") || `${own} is not advertised as an exit node now.`)];
+    open(`Stop offering ${own} as an exit node?`, fields, "Stop offering", send, true);
+  };
+  return requestButton(`Stop offering ${own}…`, () => ownExitLosses(client, world), ask, "danger");
 }
 
 function offerForm({ client, world, changed }) {

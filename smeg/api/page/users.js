@@ -91,7 +91,11 @@ export async function lossesOf(client, world, row, { exit = false, prefixes = []
   return [...exitLosses, ...(prefixes.length ? await subnetLosses(client, world, row, isLost) : [])];
 }
 
-// The same if this machine stops sharing `network`. Unlike a revocation, that leaves the shared subnets within it.
+// The same for this machine in all its meshes, if it stops being an exit node.
+export const ownExitLosses = (client, world) =>
+  inOwnMeshes(world, (row) => lossesOf(client, world, row, { exit: true }));
+
+// The same if it stops sharing `network`. Unlike a revocation, that leaves the shared subnets within it.
 export const ownSubnetLosses = (client, world, network) =>
   inOwnMeshes(world, (row) => subnetLosses(client, world, row, (share) => share.network === network));
 
