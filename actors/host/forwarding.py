@@ -118,8 +118,9 @@ class ForwardingPlan(Struct, frozen=True):
             return self._is_router_by_command(4)
         if self.layout.settings.forwarding is Mode.NONE or self._keeps_global_ipv6_on:
             return False
-        devices_need_global = self._lacks_per_link_ipv6 and self.is_filtered and bool(self.layout.devices)
-        return self._is_router_by_command(6) or devices_need_global
+        is_wanted_between_members = bool(self.layout.devices) or self.layout.is_bridge_by_command
+        members_need_global = self._lacks_per_link_ipv6 and self.is_filtered and is_wanted_between_members
+        return self._is_router_by_command(6) or members_need_global
 
     @property
     def _lacks_per_link_ipv6(self) -> bool:

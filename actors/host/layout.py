@@ -218,6 +218,12 @@ class Layout(Struct, frozen=True, dict=True):
         return [address for mesh in self.meshes for address in mesh.devices]
 
     @property
+    def is_bridge_by_command(self) -> bool:
+        """Whether `smeg-cli bridge on` makes this host forward, as opposed to its configuration file."""
+        chosen = self.settings.routes.bridged
+        return any(mesh.is_bridged and mesh.id in chosen for mesh in self.meshes)
+
+    @property
     def answers_devices(self) -> bool:
         """Whether any device, even a disabled one, has this host as its DNS server."""
         return bool(self.devices or self.confined)

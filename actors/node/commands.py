@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from actors.node.accepted_domains import accept_domain, decline_domain
 from actors.node.alert_support import AlertSupport
+from actors.node.bridges import switch_bridge
 from actors.node.configured_join import ConfiguredJoin
 from actors.node.device_support import DeviceSupport
 from actors.node.duplicate_identity import DuplicateIdentityHandler
@@ -22,6 +23,7 @@ from smeg import messages as m
 from smeg.commands import names
 from smeg.commands.admins import ROOT_EXPORTED
 from smeg.commands.alerts import NOTIFY_ADD, NOTIFY_LIST, NOTIFY_OFF, AddWebhookRequest
+from smeg.commands.bridges import BRIDGE, BridgeRequest
 from smeg.commands.catalogue import find
 from smeg.commands.checking import validate_arguments
 from smeg.commands.declaration import Command, Fields
@@ -177,6 +179,11 @@ def _accept_domain(context: CommandContext, arguments: names.AcceptDomainRequest
 @handles(names.DECLINE_DOMAIN)
 def _decline_domain(context: CommandContext, arguments: names.DomainArguments) -> list[Message]:
     return decline_domain(context.reloading, context.request.request_id, parse_domain(arguments["domain"]), context.now)
+
+
+@handles(BRIDGE)
+def _switch_bridge(context: CommandContext, arguments: BridgeRequest) -> list[Message]:
+    return switch_bridge(context.reloading, context.request.request_id, arguments, context.now)
 
 
 @handles(NOTIFY_ADD)

@@ -12,6 +12,7 @@ from fastapi.staticfiles import StaticFiles
 from smeg import __version__
 from smeg.api import (
     admins,
+    bridges,
     devices,
     diagnostics,
     events,
@@ -39,7 +40,7 @@ from smeg.commands.values import ProblemRow
 WEB_UI_FOLDER = Path(__file__).parent / "page"
 _ROUTE_MODULES = (
     diagnostics, meshes, members, invitations, admins, profile, devices, graph, exits, shares, rules, events, web,
-    people, guests,
+    people, guests, bridges,
 )  # fmt: skip
 _ERROR_STATUSES = {
     400: "An argument is invalid.",

@@ -37,6 +37,7 @@ COMMANDS = {
         CommandEntry("unshare", "network.subnets", "Stop sharing NETWORK."),
         CommandEntry("shares", "network.subnets", "List shared subnets, and who serves each service."),
         CommandEntry("exit", "network.exits", "Use another member as an exit node, or be one for others."),
+        CommandEntry("bridge", "network.bridges", "Route IPv6 between meshes that this machine is in."),
         CommandEntry("name", "network.dns_records", "Manage DNS records and split DNS."),
         CommandEntry("ipv4", "network.ipv4", "Turn IPv4 addresses on or off for all members."),
     ),

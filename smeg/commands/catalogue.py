@@ -11,6 +11,7 @@ from typing import Any
 from smeg.commands import (
     admins,
     alerts,
+    bridges,
     connections,
     details,
     devices,
@@ -44,6 +45,7 @@ _MODULES = (
     routes,
     exits,
     shares,
+    bridges,
     names,
     rules,
     connections,

@@ -61,7 +61,7 @@ def check_userspace(config: Config) -> None:
         raise needs_kernel("a subnet router or an exit node")
     if routes.uses_exit:
         raise needs_kernel("using an exit node")
-    if any(each.bridge for each in (routes.general, *routes.meshes.values())):
+    if routes.is_bridge:
         raise needs_kernel("a bridge")
     _check_ports(config)
 

@@ -364,11 +364,11 @@ def boolean(value: str | None) -> bool:
     return notation.read_boolean(normalised_text(value))
 
 
-def bridge_switch(value: str | None) -> bool:
+def bridge_switch(value: str | None) -> bool | None:
     """The value of `advertiseRoutes`. Tailscale's option of that name takes subnets."""
     if "/" in (value or ""):
         raise ValueError("this key takes no subnets (to route one, run `smeg-cli share SUBNET`)")
-    return boolean(value)
+    return None if (value or "").lower() == "none" else boolean(value)
 
 
 def integer(

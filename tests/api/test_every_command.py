@@ -31,7 +31,7 @@ OTHER_NAMES = {
     "name remove": "remove_name", "name list": "list_names", "name accept": "accept_domain",
     "name decline": "decline_domain", "web list": "web_list", "web remove": "web_remove", "web off": "web_off",
     "ip": "show", "exit list": "exits", "notify add": "notify_add", "notify list": "notify_list",
-    "notify off": "notify_off",
+    "notify off": "notify_off", "bridge on": "bridge_on", "bridge off": "bridge_off", "bridge list": "bridges",
 }  # fmt: skip
 """The id of the operation for each command, where it differs."""
 TERMINAL = {

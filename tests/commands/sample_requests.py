@@ -111,6 +111,8 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     root = next(admin.folder.rglob("root.key")).read_text().strip()
     yield "root-exported", {}
     yield "new-mesh", {"name": "work"}
+    yield "bridge", {"on": True}
+    yield "bridges", {}
     yield "backup", {}
     yield "backup-written", {"meshes": [admin.meshes()["work"]["id"]]}
     yield "root-forget", {}

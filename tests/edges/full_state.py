@@ -32,6 +32,7 @@ def node_with_full_state(world: World) -> Node:
 
     gate.ask_in_process("rules", "apply", "home", "-", input="allow: [{from: all, to: all, ports: [22]}]")
     gate.call("rename", name="door")
+    gate.call("bridge", on=True)
     gate.ask_in_process("name", "accept", "home", "office.lan")
     gate.call("share", network="192.168.7.0/24", site="oslo", translated=True)
     gate.call("exit", use=True, node="a" * 52, or_direct=False)

@@ -16,6 +16,7 @@ from actors.control.reports.access.rules import combine_verdicts, verdicts_of_me
 from actors.control.reports.details import describe_host_or_record
 from actors.control.reports.members.device_files import DeviceFiles
 from actors.control.reports.members.rows import absent_rows, device_rows, only_of_owner
+from actors.control.reports.routes.bridges import bridge_list
 from actors.control.reports.routes.exits import exit_list
 from actors.control.reports.routes.shares import require_agreement_on_first_site, require_room_for_share, share_list
 from actors.control.reports.shared.lookup import check_name_is_free, find_memberships, node_label
@@ -24,6 +25,7 @@ from actors.control.reports.status_cache import StatusCache
 from smeg.acl.entities import as_network
 from smeg.acl.lockout import Incoming
 from smeg.commands import connections, devices, exits, members, meshes, names, node, owners, routes, rules, shares
+from smeg.commands.bridges import BRIDGES, BridgeList
 from smeg.commands.declaration import Command, Fields
 from smeg.commands.details import SHOW, Details, ShowRequest
 from smeg.commands.member_report import MEMBER_REPORT, Report, ReportRequest
@@ -140,6 +142,13 @@ def _guest_routes(query: Query, arguments: devices.GuestRoutesRequest) -> device
 @handles(exits.EXITS)
 def _exits(query: Query, arguments: NoArguments) -> exits.ExitList:
     return exit_list(query.cache.meshes.values(), query.cache.node, query.cache.policy)
+
+
+@handles(BRIDGES)
+def _bridges(query: Query, arguments: NoArguments) -> BridgeList:
+    cache = query.cache
+    problems = cache.status(None, query.now)["problems"]
+    return bridge_list(cache.meshes.values(), cache.node, cache.policy, problems, query.wall)
 
 
 @handles(shares.SHARES)

@@ -155,6 +155,8 @@ MESH_FILES = (
     ALERTS := StateFile(
         "notify.json", Format.JSON, Policy.SETTING,
         "The webhook from `notify add`, and the outages that were reported or are still owed.", remedy="alerts"),
+    BRIDGED := StateFile("bridged", Format.MARKER, Policy.SETTING, "`bridge on` has chosen this mesh.",
+                         never_follows_links=True),
     ENDPOINTS := StateFile("endpoints", Format.TEXT, Policy.CACHE, "The endpoints that have worked.", in_backup=False),
     BACKED_UP := StateFile("backed-up", Format.MARKER, Policy.CACHE, "The keys are in a backup.",
                            never_follows_links=True, in_backup=False),

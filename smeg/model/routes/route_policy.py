@@ -14,6 +14,7 @@ from smeg.model.per_mesh_config import SHORT_ID, entry_for_mesh
 from smeg.model.routes.exit_choice import ExitExceptions
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.shares import Share
+from smeg.util.replacing import replace
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +55,8 @@ class MeshPolicy:
     """The only node whose default route is used: see `matches_exit`. Empty for any."""
     ipv4_address: IPv4Address | None = None
     """The address that the user has chosen for this node. Only its last two octets count."""
+    is_bridge_configured: bool = False
+    """Whether `advertiseRoutes` is written for this mesh, so that `RoutePolicy.bridged` does not apply."""
 
     def accepts_exit(self, node: str, name: str = "") -> bool:
         return self.accept_defaults and (not self.exit or matches_exit(self.exit, node, name))
@@ -109,14 +112,23 @@ class RoutePolicy:
     """The health check of a service address sends the service's name in this zone."""
     exit_exceptions: ExitExceptions = field(default_factory=ExitExceptions)
     """The traffic that bypasses the exit. It does not affect the choice of routes."""
+    bridged: frozenset[str] = frozenset()
+    """The ids of the meshes from `smeg-cli bridge on`."""
 
     def of(self, mesh: str, name: str) -> MeshPolicy:
-        return entry_for_mesh(self.meshes, mesh, name) or self.general
+        policy = entry_for_mesh(self.meshes, mesh, name) or self.general
+        by_command = mesh in self.bridged and not policy.is_bridge_configured
+        return replace(policy, bridge=True) if by_command else policy
+
+    @property
+    def is_bridge(self) -> bool:
+        policies = self.general, *self.meshes.values()
+        by_command = bool(self.bridged) and not all(policy.is_bridge_configured for policy in policies)
+        return by_command or any(policy.bridge for policy in policies)
 
     @property
     def forwards_for_others(self) -> bool:
-        policies = self.general, *self.meshes.values()
-        return bool(self.behind or self.shares) or any(policy.bridge for policy in policies)
+        return bool(self.behind or self.shares) or self.is_bridge
 
     @property
     def offers(self) -> frozenset[IPv6Network]:

@@ -1,0 +1,102 @@
+"""Handles `bridge on` and `bridge off`, a runtime override of the meshes for which `advertiseRoutes` is not written.
+
+The override lists meshes by id, so a mesh that is joined later stays isolated. It never keeps a single mesh, which the
+next `bridge on` would connect to meshes that the user has not named with it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from actors.control.reports.shared.lookup import find_mesh
+from actors.node.reloading import ReloadHandler
+from smeg import messages as m
+from smeg.commands.bridges import BridgeRequest
+from smeg.config.configuration import Config
+from smeg.config.userspace import check_userspace
+from smeg.edges.disk.bridge_markers import load_bridged, save_bridged
+from smeg.errors import LocalError, set_in_configuration_error
+from smeg.util.core import Message
+from smeg.util.replacing import replace
+
+
+def switch_bridge(reloading: ReloadHandler, request_id: int, arguments: BridgeRequest, now: float) -> list[Message]:
+    """Raises `LocalError`."""
+    if reloading.factory.environment.is_simulated:
+        raise LocalError("no-exits", "this daemon offers nothing to members")
+    config = reloading.factory.config
+    meshes = reloading.meshes
+    present = {mesh: entry.stored.name for mesh, entry in meshes.items() if entry.is_member}
+    named = [find_mesh(present, text, meshes).stored.id for text in arguments.get("meshes", ())]
+    switch = with_bridge if arguments["on"] else without_bridge
+    after = switch(config, present, named)
+    check_userspace(after)
+    save_bridged(after.state_dir, after.bridged)
+    return [*reloading.apply_config(after, now), m.Reply(request_id, {"changed": after != config})]
+
+
+def with_bridge(config: Config, meshes: Mapping[str, str], named: Collection[str]) -> Config:
+    """`meshes` has this node's mesh names by id. Without `named` ids, all are meant that the key does not isolate."""
+    for mesh in named:
+        _refuse_contradiction(config, mesh, meshes[mesh], on=True)
+    added = {mesh for mesh in named or meshes if _key_for(config, mesh, meshes[mesh]) is None}
+    after = replace(config, bridged=config.bridged | added)
+    if _connects_meshes(after, meshes):
+        return after
+
+    if len(meshes) < 2:
+        raise LocalError("bad-argument", "a bridge has to be in two meshes", "join another with `smeg-cli join-mesh`")
+    if not named:
+        for mesh, name in meshes.items():
+            _refuse_contradiction(config, mesh, name, on=True)
+    raise LocalError("bad-argument", "a bridge connects at least two meshes", "name another mesh too, or none for all")
+
+
+def without_bridge(config: Config, meshes: Mapping[str, str], named: Collection[str]) -> Config:
+    for mesh in named or meshes:
+        _refuse_contradiction(config, mesh, meshes[mesh], on=False)
+    return _without(config, meshes, named or config.bridged)
+
+
+def follow_meshes(reloading: ReloadHandler, now: float) -> list[Message]:
+    """Update the override for meshes that this node has left, or can read again. Call this once the meshes started."""
+    config = reloading.factory.config
+    meshes = reloading.meshes
+    absent = config.bridged.difference(meshes, meshes.damage.unloaded)
+    if not absent and not meshes.damage.readable:
+        return []
+    saved = load_bridged(config.state_dir)
+    after = replace(config, bridged=config.bridged | saved)
+    if left := absent - saved:
+        after = _without(after, meshes.names(), left)
+    if after.bridged == config.bridged:
+        return []
+
+    out: list[Message] = []
+    try:
+        out += reloading.apply_config(after, now)
+        save_bridged(after.state_dir, after.bridged)
+    except LocalError as error:
+        reloading.runtime.log("warning", "the bridge setting was not updated", problem=str(error.problem))
+    return out
+
+
+def _without(config: Config, meshes: Mapping[str, str], removed: Collection[str]) -> Config:
+    after = replace(config, bridged=config.bridged.difference(removed))
+    # The override may have meshes that are damaged, and so are not among `meshes`.
+    is_in_use = len(after.bridged) > 1 or _connects_meshes(after, meshes)
+    return after if is_in_use else replace(config, bridged=frozenset())
+
+
+def _connects_meshes(config: Config, meshes: Mapping[str, str]) -> bool:
+    policy = config.routes
+    return sum(policy.of(mesh, name).bridge for mesh, name in meshes.items()) > 1
+
+
+def _key_for(config: Config, mesh: str, name: str) -> bool | None:
+    return config.for_mesh(mesh, name).advertise_routes
+
+
+def _refuse_contradiction(config: Config, mesh: str, name: str, on: bool) -> None:
+    if _key_for(config, mesh, name) not in (None, on):
+        raise set_in_configuration_error("advertiseRoutes", f"whether this node bridges {name}")

@@ -1,0 +1,90 @@
+"""`smeg-cli bridge` on a real daemon without tunnels: what it chooses, keeps and says."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from smeg.cli.main import main
+from smeg.errors import LocalError
+from tests.helpers.loopback import Daemon, daemon_factory
+from tests.helpers.nodes import wait_for_value
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Iterator[Daemon]:
+    with daemon_factory() as make:
+        daemon = make(tmp_path / "one")
+        daemon.start()
+        for name in ("home", "lab", "work"):
+            daemon.ask("new-mesh", name=name)
+        yield daemon
+
+
+def bridged(node: Daemon) -> list[str]:
+    return [mesh["name"] for mesh in node.ask("bridges")["meshes"] if mesh["bridged"]]
+
+
+def printed(node: Daemon, *argv: str, input: str | None = None) -> str:
+    result = CliRunner().invoke(main, ["--socket", str(node.socket), *argv], input=input)
+    assert result.exit_code == 0, result.output
+    return " ".join(result.output.split())
+
+
+def refusal(node: Daemon, **arguments: object) -> str:
+    before = bridged(node)
+    with pytest.raises(LocalError) as caught:
+        node.ask("bridge", **arguments)
+    assert bridged(node) == before
+    return caught.value.problem.code
+
+
+def test_the_choice_outlasts_the_daemon_and_never_covers_a_mesh_that_was_not_named(node: Daemon) -> None:
+    assert refusal(node, on=True, meshes=["home"]) == "bad-argument"
+    assert refusal(node, on=True, meshes=["home", "../x"]) == "unknown-mesh"
+    assert "bridges home, lab, work" in printed(node, "bridge", "on")
+    node.ask("new-mesh", name="later")
+    node.stop()
+    node.start()
+    assert "bridges home, lab, work, but not later" in printed(node, "bridge", "list")
+
+    printed(node, "bridge", "off", "lab")
+    assert bridged(node) == ["home", "work"]
+    node.ask("leave-mesh", mesh="work")
+    wait_for_value("the bridged meshes", lambda: bridged(node), [], 5)
+    printed(node, "bridge", "on", "lab", "later")
+    assert bridged(node) == ["lab", "later"]
+    assert "bridges no meshes" in printed(node, "bridge", "off")
+    assert list(node.state.rglob("bridged")) == []
+
+
+def test_the_key_wins_only_where_it_is_written(node: Daemon) -> None:
+    printed(node, "bridge", "on")
+    node.configure(meshes={"lab": {"advertiseRoutes": False}})
+    node.ask("reload")
+    assert "bridges home, work, but not lab (by advertiseRoutes)" in printed(node, "bridge", "on")
+    assert refusal(node, on=True, meshes=["lab"]) == "set-in-configuration"
+
+    node.configure(meshes={"lab": {"advertiseRoutes": True}})
+    node.ask("reload")
+    assert refusal(node, on=False) == "set-in-configuration"
+    printed(node, "bridge", "off", "home")
+    assert bridged(node) == ["lab", "work"]
+
+
+def test_it_says_what_stands_in_the_way(node: Daemon) -> None:
+    printed(node, "rules", "apply", "home", "-", input="allow: [{from: [all, mesh:lab], to: all}]")
+    said = printed(node, "bridge", "on")
+    assert "home work everything" in said
+    assert "lab home what the rules of home allow" in said
+    assert "work home nothing: no rule" in said
+    assert '{from: "mesh:work", to: MACHINE} with `smeg-cli rules edit home`' in said
+
+    node.configure(meshes={"lab": {"exportRoutes": ["!fd00::/8"]}})
+    node.ask("reload")
+    assert "lab work nothing: exportRoutes" in printed(node, "bridge", "list")
