@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from smeg.client.polling import poll_for
 from smeg.commands.bridges import BRIDGE, BRIDGES, BridgeList, BridgeRequest
 from smeg.commands.declaration import Ask
 from smeg.commands.values import Changed
-from smeg.client.polling import poll_for
 
 HOST_SETUP_SECONDS = 1.0
 """How long to wait for a report that the host cannot forward."""

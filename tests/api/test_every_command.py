@@ -60,6 +60,7 @@ ELSEWHERE = {
     "connections --on": "the member in the path",
     "--output": "the client saves the answer",
     "history --export": "the client saves the answer",
+    "evict --with-admitted": "the field `with_guests`",
     "evict --wait": "the client asks again",
     "watch --count": "the client closes the stream",
     "watch --every": "the client decides",

@@ -291,9 +291,9 @@ def test_the_keys_for_routes_become_a_policy_for_each_mesh() -> None:
     assert (policy.behind, policy.weight, policy.shard_bits) == (frozenset({DEFAULT_ROUTE, *lans}), 255, 3)
     imports = PrefixFilter((PrefixRule(IPv6Network("2001:db8::/32"), True),))
     exports = PrefixFilter((PrefixRule(IPv6Network("2001:db8:2::/48"), False),))
-    assert policy.of("an-id", "home") == MeshPolicy(True, True, imports, exports)
+    assert policy.of("an-id", "home") == MeshPolicy(True, True, imports, exports, is_bridge_configured=True)
     office = PrefixFilter((PrefixRule(IPv6Network("2001:db8:3::/48"), False),))
-    assert policy.of("an-id", "office") == MeshPolicy(False, True, office, exports)
+    assert policy.of("an-id", "office") == MeshPolicy(False, True, office, exports, is_bridge_configured=True)
     assert not parse("mtu: 1400", "node.yaml").routes.general.bridge
 
 
