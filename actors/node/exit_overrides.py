@@ -14,7 +14,8 @@ from smeg.config.command_keys import ANY_EXIT, NO_EXIT
 from smeg.config.configuration import Config
 from smeg.edges.disk.state_files import EXIT
 from smeg.edges.exit_setting import read_exceptions
-from smeg.errors import Problem, set_in_configuration_error
+from smeg.errors import LocalError, Problem, set_in_configuration_error
+from smeg.model.host_setup.host_plan import ip_versions_covered_by
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.route_policy import matches_exit
 from smeg.problems.exits import EXIT_EXCEPTION_REFUSED, EXIT_TURNED_OFF
@@ -22,7 +23,8 @@ from smeg.util.replacing import replace
 
 
 def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
-    """Handle `exit use` and `exit off`. Raises `LocalError` if the request contradicts `exitUse`."""
+    """Handle `exit use` and `exit off`. Raises `LocalError` if the request contradicts `exitUse`, or excepts
+    the whole internet."""
     node = arguments.get("node", "")
     name = arguments.get("name", "")
     or_direct = arguments.get("or_direct", False)
@@ -34,6 +36,9 @@ def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
 
     exceptions = read_exceptions(arguments.get("exceptions", ()), daemon_uid=os.geteuid())
     if not config.exit_use:
+        if ip_versions_covered_by(exceptions.networks) == [4, 6]:
+            message = "these exceptions cover all of IPv4 and IPv6, so no traffic would go through the exit node"
+            raise LocalError("bad-argument", message, "name smaller networks; to use none, run `smeg-cli exit off`")
         return replace(config, exit=replace(override, exceptions=exceptions))
 
     # The configuration chooses the exit node. Asking for the same only ends an `exit off` or a pause.

@@ -20,6 +20,7 @@ from smeg.commands.exits import (
     EXITS,
     Advertiser,
     ExitList,
+    ExitNode,
     ExitRow,
     ExitTest,
     UseExitRequest,
@@ -35,7 +36,9 @@ _CHECK_TIMED_OUT = Problem("exit-no-answer", "the test of the exit node timed ou
 
 class UsedExits(Changed):
     exits: list[str]
-    """Names."""
+    """The names of the exit nodes that this host may use."""
+    used: list[str]
+    """The names of those that carry its traffic now."""
     or_direct: bool  # Whether the kill switch is off.
     local_names: bool  # Whether queries to the LAN's DNS server bypass the exit node.
     exceptions: list[str]
@@ -63,7 +66,8 @@ def use_exit(
     exit_list = ask(EXITS({}))
     check_not_withheld(exit_list, node)
     require_kernel(ask, "using an exit node")
-    chosen = _matching_exits(exit_list, node)
+    matching = _matching_exits(exit_list, node)
+    chosen = [row for row in matching if not row["denied"]]  # If none is left, the daemon refuses, and says why.
 
     ipv6_only = " and ".join(row["name"] for row in chosen if not row["ipv4"])
     if ipv6_only and not or_direct:
@@ -75,17 +79,19 @@ def use_exit(
 
     request = UseExitRequest(use=True, node="", or_direct=or_direct, local_names=local_names)  # "" is any exit node.
     if node:
-        request["node"] = chosen[0]["node"]
-        request["name"] = chosen[0]["name"]
+        request["node"] = matching[0]["node"]
+        request["name"] = matching[0]["name"]
     if exceptions:
         request["exceptions"] = list(exceptions)
     saved = ask(EXIT_USE(request))
 
-    # The daemon has replaced the names of users with their ids.
-    in_force = ask(EXITS({}))["exceptions"] if exceptions else []
     test = _wait_until_it_works(ask, seconds)
+    after = ask(EXITS({}))
+    in_force = after["exceptions"] if exceptions else []  # The daemon has replaced the names of users with their ids.
+    names = {row["name"] for row in chosen}
     return {
-        "exits": sorted({row["name"] for row in chosen}),
+        "exits": sorted(names),
+        "used": sorted(names & {row["name"] for row in after["exits"] if row["used"]}),
         "or_direct": or_direct,
         "local_names": local_names,
         "exceptions": in_force,
@@ -98,7 +104,7 @@ def use_exit(
 
 
 def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
-    """Poll the daemon's connectivity check until it passes or fails permanently. Raises `LocalError`."""
+    """Poll the daemon's connectivity check until it passes, or the time is up. Raises `LocalError`."""
     result: ExitTest = {"works": None, "problem": None, "notes": []}
     for _ in poll_for(seconds):
         try:
@@ -107,7 +113,7 @@ def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
             if error.problem.code != "timeout":
                 raise
             result = {"works": False, "problem": problem_row(_CHECK_TIMED_OUT), "notes": []}
-        if result["works"] is not False or result.get("lasting"):  # `lasting`: the failure is permanent.
+        if result["works"] is not False:
             break
     return result
 
@@ -165,11 +171,12 @@ def advertise_exit(ask: Ask) -> bool:
 
 
 def check_not_withheld(exit_list: ExitList, node: str | None) -> None:
-    """Raises `LocalError` if every exit node that matches `node` (None matches all) withholds its route."""
+    """Raises `LocalError` if every allowed exit node that matches `node` (None matches all) withholds its route."""
     named_ids = _exit_ids_named(exit_list, node or "")
 
-    def matches(row: Advertiser) -> bool:
-        return not node or row["node"] in named_ids
+    def matches(row: ExitNode) -> bool:
+        is_named = not node or row["node"] in named_ids
+        return is_named and not row["denied"]
 
     if any(matches(row) for row in exit_list["exits"]):
         return

@@ -17,7 +17,12 @@ class Advertiser(NodeName):  # A member that advertises a route.
     """The state of the member: `alive`, `pruned`, `unknown`, or `self` for this node."""
 
 
-class ExitRow(Advertiser):
+class ExitNode(Advertiser):
+    denied: bool
+    """Whether the access rules deny this node the internet through the exit node."""
+
+
+class ExitRow(ExitNode):
     used: bool
     ipv4: bool
     """Whether the exit node carries IPv4 as well as IPv6."""
@@ -25,7 +30,7 @@ class ExitRow(Advertiser):
     """The ids of the other exit nodes to which this one may forward traffic."""
 
 
-class WithheldExit(Advertiser):  # An exit node that has withdrawn its default route.
+class WithheldExit(ExitNode):  # An exit node that has withdrawn its default route.
     reason: str
     """The reason that the member gives for not being an exit node at the moment."""
     uses: list[str]
@@ -111,8 +116,6 @@ class ExitTest(TypedDict):
     problem: ProblemRow | None
     """Why the exit node does not work."""
     notes: list[ProblemRow]
-    lasting: NotRequired[bool]
-    """True if the problem is permanent, so that polling again is pointless."""
 
 
 EXIT_CHECK = Command("exit-check", NoArguments, ExitTest, "Test whether the exit node in use works.", actor="control")

@@ -44,15 +44,6 @@ EXIT_IMPAIRED = ProblemKind(
     "run `smeg-cli status` on {name}; to continue without an exit node, run `smeg-cli exit off`",
     explains=(EXIT_AVOIDED, EXIT_NO_RESOLVER),
 )
-EXIT_FORBIDDEN = ProblemKind(
-    "exit-forbidden",
-    Severity.PROBLEM,
-    Scope.MESH,
-    "The host uses an exit node, but no access rule lets it reach the internet, or send DNS queries there.",
-    "an admin can add `{rule}` with `smeg-cli rules edit {mesh}`; or run `smeg-cli exit off`",
-    explains=(EXIT_NO_RESOLVER,),
-    guest="an admin can run `smeg-cli grant --owner {owner} --reach {reach}`; or run `smeg-cli exit off`",
-)
 EXIT_DAEMON_DOWN = ProblemKind(
     "exit-daemon-down",
     Severity.PROBLEM,
@@ -76,6 +67,16 @@ EXIT_UNAVAILABLE = ProblemKind(
     devices="traffic resumes when an exit node is back; to continue without one, run `smeg-cli exit off`; to allow "
     "only queries to a DNS server on the LAN, run `smeg-cli exit use --local-names`",
     explains=(EXIT_NO_RESOLVER,),
+)
+EXIT_FORBIDDEN = ProblemKind(
+    "exit-forbidden",
+    Severity.PROBLEM,
+    Scope.MESH,
+    "The access rules deny the host the internet, or DNS queries, through every exit node that it is set to use.",
+    "an admin can add `{rule}` with `smeg-cli rules edit {mesh}`{way_out}",
+    explains=(EXIT_UNAVAILABLE, EXIT_NO_RESOLVER),
+    other_exit="choose an allowed exit node with `smeg-cli exit use {name}`{way_out}",
+    guest="an admin can run `smeg-cli grant --owner {owner} --reach {reach}`{way_out}",
 )
 RESOLVER_LINK_LOCAL = ProblemKind(
     "resolver-on-link",

@@ -290,6 +290,7 @@ class RoutingTable(Scheduled):
         self.path_vector.join(mesh, routed.position, routed.is_bridged and routed.has_tunnels)
         routed.update_device_routes()
         routed.closed.update(routed.facts)
+        routed.update_denied_exits()
 
         # Read which subnets other members offer only as a last resort. The IPv4 routes depend on that.
         routed.update_impaired_routers()

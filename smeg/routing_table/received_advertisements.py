@@ -2,7 +2,7 @@
 
 An advertisement counts if its author is a live member, every hop is signed by a certified member
 (`member_advertisements.py`), and the user's import filter accepts it. For default routes, the policy accepts only the
-configured exit node (`_resolve_exit`), and no exit node that uses this one (`_find_loops`).
+configured exit node (`_resolve_exit`), and none that uses this one (`_find_loops`) or that the access rules deny.
 
 Bridging needs no permission, so a guest could return from a mesh of her own. Only the routes that she originates count.
 
@@ -44,7 +44,7 @@ and that update takes time to spread."""
 class ReceivedAdvertisements:
     """The advertisements in the annexes of all members but `own`.
 
-    `update` applies a change of `members`, `annexes`, `guests` or `is_closed`."""
+    `update` applies a change of `members`, `annexes`, `guests`, `denied_exits` or `is_closed`."""
 
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self._mesh = mesh
@@ -56,6 +56,8 @@ class ReceivedAdvertisements:
         self.guests: Container[NodeKey] = ()
         self.is_closed: Callable[[IPv6Network], bool] = lambda _: False
         """Whether this node is a guest that needs no route to a subnet (`closed_subnets.py`)."""
+        self.denied_exits: frozenset[NodeKey] = frozenset()
+        """The exit nodes through which the access rules do not let this node reach the internet."""
         self.chains: Mapping[NodeKey, ExitChain] = {}
         """The upstream exit nodes of each chained exit node. Empty unless this node is chained, too."""
         self.looping: frozenset[NodeKey] = frozenset()
@@ -234,7 +236,8 @@ class ReceivedAdvertisements:
     def _usable_of(self, node: NodeKey, policy: MeshPolicy) -> Advertisements:
         if node not in self._verified or node in self.pruned:
             return {}
-        advertisements = _accepted(self._valid_of(node), node, policy, node in self.looping)
+        is_barred_exit = node in self.looping or node in self.denied_exits
+        advertisements = _accepted(self._valid_of(node), node, policy, is_barred_exit)
         if self._own in self.guests:
             advertisements = {each.prefix: each for each in advertisements.values() if not self._is_for_closed(each)}
         if node not in self._recovered:
@@ -252,12 +255,12 @@ def _has_same_objects(one: Advertisements, other: Advertisements) -> bool:
     return all(one[prefix] is other.get(prefix) for prefix in one)
 
 
-def _accepted(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy, is_looping: bool) -> Advertisements:
+def _accepted(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy, is_barred: bool) -> Advertisements:
     """A member's advertisements that the policy accepts: a default route by the exit node, others by the filter."""
     if not policy.imports.rules and DEFAULT_ROUTE not in advertisements:
         return advertisements
 
-    is_accepted_exit = policy.accepts_exit(node_id(node)) and not is_looping
+    is_accepted_exit = policy.accepts_exit(node_id(node)) and not is_barred
     accepted = {}
     for prefix, advertisement in advertisements.items():
         is_accepted = is_accepted_exit if prefix == DEFAULT_ROUTE else policy.imports.permits(prefix)

@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Mapping
 from ipaddress import IPv4Network, IPv6Network
 
 from smeg import messages as m
+from smeg.acl.denied_exits import denied_exits
 from smeg.documents.addresses import host_prefix
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
@@ -181,6 +182,10 @@ class RoutedMesh:
             self._device_ipv4 = device_ipv4
             self._blocked = blocked
             self._must_send_routes = True
+
+    def update_denied_exits(self) -> None:
+        may_use_exit = self.policy.accept_defaults  # Most nodes use none, and need not evaluate the rules.
+        self.received.denied_exits = denied_exits(self.facts, self._own) if may_use_exit else frozenset()
 
     def update_impaired_routers(self) -> None:
         impaired = impaired_subnets(self.facts.members, self.facts.annexes, self.facts.served_addresses)

@@ -87,8 +87,8 @@ def test_guests_reach_what_was_chosen_and_nobody_else_loses_access(world, office
         held[0].continue_()
         priya = office.add_node("priya", take("Token"))
         wait_for("she knows the exit node", lambda: priya.call("exits")["exits"] != [], 20)
-        priya.cli_in_process("--timeout", "1s", "exit", "use", check=False)
-        wait_for("she uses the exit node", lambda: bool(priya.call("status")["exit"]), 20)
+        wait_for("it is denied to her", lambda: priya.call("exits")["exits"][0]["denied"], 20)
+        assert priya.cli_in_process("exit", "use", check=False).exit_code == 1
         expect_new("priya", {"nas"})
         check_access()
         assert rules() is None

@@ -17,7 +17,6 @@ from tests.helpers.canned_daemon import CannedDaemon
 OWN, OSLO, ROME = STATUS["node"], "o" * 52, "r" * 52
 WORKS = {"works": True, "notes": []}
 SILENT = {"works": False, "problem": {"code": "exit-no-answer", "message": "nothing is answered", "hint": "look"}}
-FORBIDDEN = {"works": False, "lasting": True, "problem": {"code": "exit-forbidden", "message": "no", "hint": "ask"}}
 
 
 def prepare(daemon: CannedDaemon, oslo: tuple[str, ...] = (), rome: tuple[str, ...] = (), **known: object) -> None:
@@ -71,13 +70,16 @@ def test_use_says_what_the_kill_switch_does_to_alerts(daemon: CannedDaemon, webh
     assert "alerts" not in run(daemon, "exit", "use", "--or-direct").stderr
 
 
-def test_rules_that_forbid_the_internet_end_the_wait(daemon: CannedDaemon) -> None:
-    prepare(daemon)
-    daemon.answers["exit-check"] = FORBIDDEN
-    done = run(daemon, "--json", "exit", "use")
-    result = json.loads(done.stdout)
-    assert (done.exit_code, result["exits"], result["problem"]["code"]) == (3, ["oslo", "rome"], "exit-forbidden")
-    assert [each.name for each in daemon.asked].count("exit-check") == 1
+def test_use_and_list_tell_the_exit_in_use_from_idle_and_denied_ones(daemon: CannedDaemon) -> None:
+    prepare(daemon, uses=True, uses_exits=[OSLO, ROME])
+    rows = daemon.answers["exits"]["exits"]
+    rows[1]["used"] = True
+    rows.append({"name": "bern", "node": "b" * 52, "denied": True, "ipv4": False})
+    assert "goes through rome\nnote: on standby: oslo\n" in run(daemon, "exit", "use").stderr
+    result = json.loads(run(daemon, "--json", "exit", "use").stdout)
+    assert (result["exits"], result["used"]) == (["oslo", "rome"], ["rome"])
+    bern, oslo, rome = run(daemon, "exit", "list").stdout.splitlines()[1:]
+    assert ("not allowed" in bern, "standby" in oslo, "in use" in rome) == (True, True, True)
 
 
 def test_a_warning_of_the_test_is_shown(daemon: CannedDaemon) -> None:
@@ -167,10 +169,10 @@ def test_a_user_does_not_become_an_exit_for_its_own_exit(daemon: CannedDaemon) -
 
 def test_the_api_reports_the_test_and_pauses(daemon: CannedDaemon) -> None:
     prepare(daemon, uses=True)
-    daemon.answers["exit-check"] = FORBIDDEN
+    daemon.answers["exit-check"] = {"works": None, "notes": [SILENT["problem"]]}
     with api_service(daemon.path) as api:
         used = api.does("PUT", "/api/v2/exits/used", {"node": "rome", "local_names": True})
-        assert (used["works"], used["problem"]["code"], used["local_names"]) == (False, "exit-forbidden", True)
+        assert (used["works"], used["notes"][0]["code"], used["local_names"]) == (None, "exit-no-answer", True)
         assert api.ask("DELETE", "/api/v2/exits/used?for=2d")[0] in (400, 422)
         api.does("DELETE", "/api/v2/exits/used?for=5m")
     assert changes(daemon)[1:] == [{"use": False, "for": 300}]

@@ -9,7 +9,7 @@ from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 
 PARIS = {"node": "p" * 52, "name": "paris", "mesh": "home", "state": "alive", "reason": "nft is missing", "uses": []}
-OSLO = {"node": "o" * 52, "name": "oslo", "mesh": "home", "state": "alive", "ipv4": True}
+OSLO = {"node": "o" * 52, "name": "oslo", "mesh": "home", "state": "alive", "ipv4": True, "denied": False}
 
 
 @pytest.mark.parametrize(("working", "named"), [([], ()), ([], ("paris",)), ([OSLO], ("Paris",)), ([OSLO], ("pppp",))])

@@ -49,6 +49,16 @@ def in_force(config):
     return host_settings(config).exit.exceptions.texts()
 
 
+@pytest.mark.parametrize("ipv4", [["0.0.0.0/0"], ["0.0.0.0/1", "128.0.0.0/2", "192.0.0.0/3"]])
+@pytest.mark.parametrize("ipv6", [["::/0"], ["2000::/4", "3000::/4"]])
+def test_exceptions_may_cover_one_ip_version_but_not_both(ipv4, ipv6):
+    config = parse("backend: dry-run", "node.yaml")
+    assert in_force(use(config, *ipv4, *ipv6[1:]))
+    assert in_force(use(config, *ipv4[1:], *ipv6))
+    with pytest.raises(LocalError, match="cover all of IPv4 and IPv6"):
+        use(config, *ipv4, *ipv6)
+
+
 def test_a_list_has_one_form_whatever_its_order_and_spelling():
     typed = ["user:backup", "2001:DB8::/32", "user:734", "::ffff:203.0.113.0/120", BANK, "192.0.2.7"]
     assert read_exceptions(typed, daemon_uid=0).texts() == ["192.0.2.7/32", BANK, "2001:db8::/32", "user:734"]

@@ -83,6 +83,7 @@ def test_wide_exceptions_fool_neither_the_test_nor_why(hosts: Hosts) -> None:
     exceptions = ["128.0.0.0/1", "::/0", "user:65534"]  # The networks cover the mesh, and what the test asks.
     result = user.ask_in_process("exit", "use", *(f"--except={each}" for each in exceptions))
     assert (result["works"], result["exceptions"]) == (True, exceptions)
+    assert ["all of IPv6" in note["message"] for note in result["notes"]] == [True]
     assert "128.0.0.0/1, ::/0, user:65534" in user.cli_in_process("status", check=False).stdout
     for address in ("203.0.113.9", "2001:db8:9::1"):
         trace = user.ask_in_process("why", address)
@@ -129,13 +130,15 @@ def test_rules_that_keep_the_user_out_are_named(hosts: Hosts, allowed: str, word
     def apply(rule: str) -> None:
         hosts.exit_node.cli_in_process("rules", "apply", MESH, "-", "--yes", input=f"allow:\n- {{from: all, {rule}}}\n")
 
+    hosts.user.cli_in_process("exit", "use")
     apply(allowed)
     wait_for("the user knows the rules", lambda: allowed in (hosts.user.call("rules", mesh=MESH)["text"] or ""), 20)
-    done = hosts.user.cli_in_process("exit", "use", check=False)
-    assert (done.exit_code, words in done.stderr) == (3, True)
-    assert hosts.user.call("exits")["uses"]
+    done = hosts.user.cli_in_process("exit", "use", "--or-direct", check=False)
+    assert (done.exit_code, words in done.stderr) == (1, True)
+    after = hosts.user.call("exits")
+    assert (after["uses"], after["or_direct"]) == (True, False)
     is_denied = "internet" not in allowed
-    assert "exit-forbidden" in hosts.user.problems()
+    assert {"exit-forbidden", "exit-gone"} & set(hosts.user.problems()) == {"exit-forbidden"}
     assert words in hosts.user.cli("doctor", check=False).stdout
     for address in ("203.0.113.80", "2001:db8:77::80"):
         assert ("access rules" in hosts.user.call("why", destination=address)["problem"]) == is_denied

@@ -132,14 +132,18 @@ def without_exit(c: Combination) -> Combination:
     return replace(c, uses_exit="", except_networks="", except_user="")
 
 
+def lacks_exit(c: Combination) -> bool:
+    """The host has no route to an exit that the rules deny to it."""
+    return c.uses_exit == "gone" or (bool(c.uses_exit) and not allows(c, "host", "internet"))
+
+
 def by_exit(c: Combination, p: Probe) -> str:
-    is_open = c.uses_exit != "gone" and allows(c, "host", "internet")
-    return sees("resolver" if p.port == DNS else p.server, "far") if is_open else NOTHING
+    return NOTHING if lacks_exit(c) else sees("resolver" if p.port == DNS else p.server, "far")
 
 
 def from_user_of_exit(c: Combination, p: Probe) -> str:
     """The host opens the internet, but none of its own networks. If it uses an exit itself, it passes its users on."""
-    if c.uses_exit == "gone":
+    if lacks_exit(c):
         return NOTHING  # The host then withdraws its own offer.
     if p.target == "host.lan" and p.family == 6:  # This is a public address of the host itself.
         is_allowed = allows(c, "laptop", "internet" if p.port == PUBLISHED else "host")
@@ -153,7 +157,7 @@ def from_user_of_exit(c: Combination, p: Probe) -> str:
 
 def from_phone_with_exit(c: Combination, p: Probe) -> str:
     """The phone has its own rights, and not those of the host. None of the host's own networks is open to it."""
-    if p.machine != "web" or c.uses_exit == "gone" or not allows(c, "phone", "internet"):
+    if p.machine != "web" or lacks_exit(c) or not allows(c, "phone", "internet"):
         return NOTHING
     if c.uses_exit and c.offers_exit:
         return by_exit(c, p)  # It is one of the host's users then, which also need the host's rights.

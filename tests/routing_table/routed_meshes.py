@@ -13,6 +13,7 @@ from typing import cast
 
 from actors.mesh.annexes import non_route_bodies
 from smeg import messages as m
+from smeg.acl.access import Names
 from smeg.acl.signed_rules import SignedRules, pack
 from smeg.documents.addresses import overlay_address
 from smeg.documents.annexes import Annex
@@ -111,8 +112,8 @@ class Meshes:
         unset = MergedState(reaches.setting_name(owner), (), (), NO_CLOCK)
         self._sign(mesh, reaches.setting_name(owner), reaches.next_value(unset, reach))
 
-    def set_rules(self, mesh: str, text: str | None) -> None:
-        self._sign(mesh, enforced_rules.SETTING, pack(SignedRules(text)))
+    def set_rules(self, mesh: str, text: str | None, names: Names | None = None) -> None:
+        self._sign(mesh, enforced_rules.SETTING, pack(SignedRules(text, names or {})))
 
     def _sign(self, label: str, name: str, value: bytes) -> None:
         mesh = self[label]

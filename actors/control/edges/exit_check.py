@@ -1,7 +1,7 @@
 """Answers `exit-check`, which `smeg-cli exit use` repeats until traffic gets through the exit node.
 
 The daemon runs the check, because its callers may lack the privileges or be in another network namespace. Cached state
-shows whether an exit node is in use and the access rules allow it. Then a thread sends DNS queries through it.
+shows whether an exit node is in use. Then a thread sends DNS queries through it.
 `wall` is the Unix time.
 """
 
@@ -10,18 +10,20 @@ from __future__ import annotations
 from collections.abc import Callable
 from threading import BoundedSemaphore, Thread
 
-from actors.control.reports.routes.exits import forbidden_exit_problem
+from actors.control.reports.routes.denied_exits import denials
 from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.status_cache import StatusCache
 from smeg.commands.exits import ExitTest
-from smeg.commands.values import problem_row
+from smeg.commands.values import ProblemRow, problem_row
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.edges.system.late_imports import late_imports
 from smeg.errors import LocalError, Problem
 from smeg.model.addressing import ipv4
+from smeg.model.host_setup.host_plan import ip_versions_covered_by
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems.exits import NO_ANSWER
+from smeg.util.replacing import replace
 
 MAX_PROBES = 8
 """The limit on concurrent probe threads."""
@@ -42,6 +44,23 @@ class ExitChecker:
 
     def check(self, wall: int, done: Callable[[ExitTest], None]) -> None:
         """Call `done` with the result, at once or from another thread. `works` is None if no test is possible."""
+        notes = self._bypass_notes()
+
+        def finish(test: ExitTest) -> None:
+            done({**test, "notes": [*notes, *test["notes"]]})
+
+        self._test(finish)
+
+    def _bypass_notes(self) -> list[ProblemRow]:
+        notes = []
+        for version in ip_versions_covered_by(self._cache.policy.exit_exceptions.networks):
+            message = f"the exceptions cover all of IPv{version}, so it bypasses the exit node and the kill switch"
+            notes.append(
+                problem_row(Problem("exit-bypassed", message, "if that is not meant, except smaller networks"))
+            )
+        return notes
+
+    def _test(self, done: Callable[[ExitTest], None]) -> None:
         in_use = [(view, key) for view in self._cache.meshes.values() for key in self._exits_in_use(view)]
         ipv4_exits = [node_id(key) for view, key in in_use if ipv4.LABEL in view.facts.annexes.get(key, {})]
         result = self._result_without_probe(in_use, ipv4_exits)
@@ -61,11 +80,10 @@ class ExitChecker:
         if not in_use:
             return _failure(_NO_EXIT)
 
-        problems = [forbidden_exit_problem(view, self._cache.node, needs_dns=True) for view, _ in in_use]
-        denials = [problem for problem in problems if problem is not None]
-        if len(denials) == len(in_use):
-            # `lasting` tells the caller that retrying is useless.
-            return {**_failure(denials[0]), "lasting": True}
+        for denial in denials(in_use, self._cache.node, needs_dns=True).values():
+            # The probe is a DNS query. With `--local-names`, the exit node is of use all the same.
+            message = f"the exit node was not tested, because {denial.message}"
+            return {"works": None, "problem": None, "notes": [problem_row(replace(denial, message=message))]}
         if not ipv4_exits:
             return {"works": None, "problem": None, "notes": [problem_row(_NOT_TESTED)]}
         return None

@@ -17,6 +17,7 @@ from actors.control.reports.details import describe_host_or_record
 from actors.control.reports.members.device_files import DeviceFiles
 from actors.control.reports.members.rows import absent_rows, device_rows, only_of_owner
 from actors.control.reports.routes.bridges import bridge_list
+from actors.control.reports.routes.denied_exits import require_allowed_exit
 from actors.control.reports.routes.exits import exit_list
 from actors.control.reports.routes.shares import require_agreement_on_first_site, require_room_for_share, share_list
 from actors.control.reports.shared.lookup import check_name_is_free, find_memberships, node_label
@@ -265,6 +266,11 @@ def _check_new_name(query: Query, arguments: node.RenameRequest) -> None:
         if view.unpublished_endpoints is not None:
             raise awaits_member_error(view.name)
         check_name_is_free(name, view, query.cache.node, query.wall)
+
+
+@precheck(exits.EXIT_USE)
+def _check_exit_is_allowed(query: Query, arguments: exits.UseExitRequest) -> None:
+    require_allowed_exit(query.cache.meshes.values(), query.cache.node, arguments)
 
 
 def must_wait_for_snapshots(cache: StatusCache, command: Command[Any, Any], mesh: str) -> bool:

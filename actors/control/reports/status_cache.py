@@ -26,8 +26,9 @@ from actors.control.reports.names.short_names import (
 )
 from actors.control.reports.paths.isolation import isolation_problems, with_dialled_endpoints
 from actors.control.reports.paths.plan_reports import describe_interface, pending_operations
+from actors.control.reports.routes.denied_exits import present_denials
 from actors.control.reports.routes.duplicate_subnets import duplicate_subnet_notes
-from actors.control.reports.routes.exits import exit_status, forbidden_exit_problem
+from actors.control.reports.routes.exits import exit_status
 from actors.control.reports.routes.forecast import forecast_routes
 from actors.control.reports.routes.route_reports import RouteReports
 from actors.control.reports.routes.service_addresses import service_notes, service_reports
@@ -361,9 +362,9 @@ class StatusCache:
         found += map(view.with_admin_hint, unsupported_members(view, self.node, now))
         found += map(view.with_admin_hint, unenforced_features(view, now))
 
-        forbidden_exit = forbidden_exit_problem(view, self.node, needs_dns=not self.policy.local_names)
-        if forbidden_exit is not None:
-            found.append(forbidden_exit)
+        denials = present_denials(self.meshes.values(), self.node, self.policy, needs_dns=not self.policy.local_names)
+        if view.id in denials:
+            found.append(denials[view.id])
 
         found += unreachable_member_notes(view, self.node, now)
         found += tcp_fallback_notes(view, self.node, now)

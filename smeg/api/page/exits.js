@@ -60,12 +60,13 @@ function exitList(context, options, present, own, users, ownUsers, permissions) 
       () => client.request("DELETE", path),
       () => changed(message),
     );
-  const use = ({ node, name }) =>
+  const useButton = ({ node, name }) =>
     requestButton(
       `Use on ${own}`,
       () => useExit(client, { node, ...options.values() }),
       (result) => changed(outcome(own, name, result)),
     );
+  const use = (exit) => (exit.denied ? hint(`Not allowed for ${own}`) : useButton(exit));
   const revoke = (exit) => revokeButtonFor(context, exit, permissions);
   const rows = exits.map((row, at) => ({ ...row, state: stateWord(row.state), IPv4: row.ipv4, users: users[at] }));
   const hasOthers = exits.some((row) => row.state !== "self");

@@ -17,7 +17,7 @@ from smeg.client.alert_notes import kill_switch_note
 from smeg.client.exits import EXIT_CHECK_SECONDS, UsedExits, advertise_exit, pause_exit, use_exit
 from smeg.commands.alerts import NOTIFY_LIST
 from smeg.commands.argument_limits import LONGEST_PAUSE
-from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, Advertiser, ExitList
+from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, ExitList, ExitNode
 from smeg.errors import LocalError, Problem, SmegError
 from smeg.util.notation import duration_text
 
@@ -44,11 +44,13 @@ def list_(settings: CliSettings) -> None:
 def _show_exits(result: ExitList) -> None:
     chosen = set(result["uses_exits"])
 
-    def line(row: Advertiser, remark: str, is_used: bool = False) -> list[str]:
+    def line(row: ExitNode, remark: str, is_used: bool = False) -> list[str]:
         if is_used:
             usage = "in use"
+        elif row["denied"]:
+            usage = "not allowed"
         elif row["node"] in chosen:
-            usage = "chosen"
+            usage = "standby"
         else:
             usage = ""
         state = "this machine" if row["state"] == "self" else TERMINAL_STATE_NAMES.get(row["state"], row["state"])
@@ -71,7 +73,7 @@ def _show_exits(result: ExitList) -> None:
         report("note", "this machine is set to be an exit node")
     if result["paused_until"]:
         report("note", f"this host uses no exit node until {local_time(result['paused_until'])}")
-    elif result["exits"] and not result["uses"]:
+    elif not result["uses"] and not all(row["denied"] for row in result["exits"]):
         report("hint", "this host uses no exit node; `smeg-cli exit use NAME` chooses one")
 
 
@@ -93,7 +95,7 @@ def use(
     traffic. The setting persists across reboots, until `smeg-cli exit off`.
 
     The command waits up to 20 seconds (or --timeout) for the exit node. If it does not answer, the exit status is 3,
-    and the setting stays.
+    and the setting stays. If the access rules forbid it, nothing changes.
     """
     result = use_exit(settings.ask, node, or_direct, local_names, settings.timeout_or(EXIT_CHECK_SECONDS), exceptions)
     settings.show({**result, "undo": _UNDO_USE}, lambda _: _show_used(settings, result))
@@ -103,7 +105,10 @@ def use(
 def _show_used(settings: CliSettings, result: UsedExits) -> None:
     names = " and ".join(result["exits"])
     if result["problem"] is None:
-        report("done", f"traffic to the internet goes through {names}")
+        used = result["used"] or result["exits"]  # Without interfaces, the test does not wait for a route.
+        report("done", f"traffic to the internet goes through {' and '.join(used)}")
+        if idle := [name for name in result["exits"] if name not in used]:
+            report("note", f"on standby: {', '.join(idle)}")
     else:
         report_error(Problem(**result["problem"]))
         meanwhile = "" if result["or_direct"] else ", and the kill switch blocks direct internet traffic"

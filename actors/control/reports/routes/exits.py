@@ -11,22 +11,17 @@ from collections.abc import Collection, Iterator, Mapping
 
 from actors.control.reports.routes.withheld_offers import withheld_routes
 from actors.control.reports.shared.mesh_view import MeshView
-from smeg.acl.effective_rules import effective_rules
-from smeg.acl.entities import INTERNET_ENTITY, member_entity
-from smeg.acl.services import intersection, read_service
+from smeg.acl.denied_exits import denied_exits
 from smeg.commands.exits import ExitList, ExitRow, WithheldExit
 from smeg.commands.node import ExitStatus
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
-from smeg.errors import Problem
 from smeg.model.addressing import ipv4
 from smeg.model.routes.advertised_routes import may_advertise
 from smeg.model.routes.advertisement_labels import advertised
 from smeg.model.routes.exit_chains import ExitChain, chain_of
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE, is_part_of_default
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.model.settings.owners import NAMED, owner_of
-from smeg.problems.exits import EXIT_FORBIDDEN
 
 Chains = Mapping[NodeKey, ExitChain]
 
@@ -69,35 +64,17 @@ def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) 
     }
 
 
-def forbidden_exit_problem(view: MeshView, own: NodeKey, needs_dns: bool) -> Problem | None:
-    """The problem if this node uses an exit node in a mesh whose rules deny it the internet, or DNS there."""
-    facts = view.facts
-    rules = effective_rules(facts)
-    has_known_rules = not rules.is_open and not facts.settings.are_rules_lost
-    if not has_known_rules or own not in facts.members or not exits_in_use(view):
-        return None
+def exit_nodes(view: MeshView) -> list[NodeKey]:
+    """All of a mesh, including those that are offline or withhold their default route."""
+    return list(_exit_chains(view))
 
-    access = rules.access([member_entity(facts, own), INTERNET_ENTITY])
-    own_bit = 1 << access.member_indexes[own]  # The sources of a grant are a bitmap with a bit for each entity.
-    allowed = [services for sources, services in access.grants_to(access.internet_index) if sources & own_bit]
-    if not allowed:
-        denied = "internet access"
-        ports = ""
-    elif needs_dns and not any(intersection(services, read_service("53/udp")) for services in allowed):
-        denied = "DNS queries to the internet, so names do not resolve"
-        ports = ", ports: dns"
-    else:
-        return None
 
-    owner = owner_of(facts.settings.tags_of(facts.members[own]))
-    if own in facts.guest_members and owner is not None:
-        message = f"this node is a guest in {view.name}, and its reach denies it {denied}"
-        reach = "internet:dns" if ports else "internet"
-        problem = EXIT_FORBIDDEN.problem(message, "guest", owner=owner.id.removeprefix(NAMED), reach=reach)
-        return view.with_admin_hint(problem)
-    message = f"the access rules of {view.name} deny this node {denied}"
-    rule = f"{{from: {view.display_name(own)}, to: internet{ports}}}"
-    return view.with_admin_hint(EXIT_FORBIDDEN.problem(message, mesh=view.name, rule=rule))
+def chosen_exits(view: MeshView, own: NodeKey, policy: RoutePolicy) -> list[NodeKey]:
+    """The exit nodes of a mesh that this node is set to use, whether the access rules allow them or not."""
+    if not policy.uses_exit:
+        return []
+    settings = policy.of(view.id, view.name)
+    return [key for key in exit_nodes(view) if key != own and settings.accepts_member_as_exit(key, view.table)]
 
 
 def chosen_exit_names(view: MeshView, own: NodeKey, policy: RoutePolicy) -> list[str]:
@@ -122,18 +99,29 @@ def exits_in_use(view: MeshView) -> set[NodeKey]:
 
 def _exit_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow]:
     used = exits_in_use(view)
+    denied = denied_exits(view.facts, own)
     for key in chains:
         if key != own and advertises_exit(view, key):
-            has_ipv4 = ipv4.LABEL in view.facts.annexes[key]
-            upstreams = _upstreams_of(key, chains)
-            yield {**view.advertiser(key, own), "used": key in used, "ipv4": has_ipv4, "uses": upstreams}
+            yield {
+                **view.advertiser(key, own),
+                "denied": key in denied,
+                "used": key in used,
+                "ipv4": ipv4.LABEL in view.facts.annexes[key],
+                "uses": _upstreams_of(key, chains),
+            }
 
 
 def _withheld_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[WithheldExit]:
     """Leaves out an exit node that is degraded, but still advertises the route as a last resort."""
+    denied = denied_exits(view.facts, own)
     for each in withheld_routes(view):
         if each.prefix == DEFAULT_ROUTE and not each.is_last_resort:
-            yield {**view.advertiser(each.node, own), "reason": each.reason, "uses": _upstreams_of(each.node, chains)}
+            yield {
+                **view.advertiser(each.node, own),
+                "denied": each.node in denied,
+                "reason": each.reason,
+                "uses": _upstreams_of(each.node, chains),
+            }
 
 
 def _upstreams_of(key: NodeKey, chains: Chains) -> list[str]:
@@ -146,7 +134,7 @@ def _upstreams_of(key: NodeKey, chains: Chains) -> list[str]:
 
 
 def _own_upstreams(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePolicy) -> list[str]:
-    """The ids of the exit nodes that this node is set to use. If none is configured, any loop-free one will do.
+    """The ids of the exit nodes that this node is set to use. If none is configured, any allowed, loop-free one.
     If no member matches the configured name or id, the result is that text."""
     settings = policy.of(view.id, view.name)
     if not policy.uses_exit or not settings.accept_defaults:
@@ -155,11 +143,12 @@ def _own_upstreams(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePo
         matching = [node_id(key) for key in chains if settings.accepts_member_as_exit(key, view.table)]
         return matching or [settings.exit]
     user = node_id(own)
+    denied = denied_exits(view.facts, own)
     upstreams = []
     for key, chain in chains.items():
         # Only an exit node can be part of a loop.
         is_loop_free = not policy.is_exit or chain.may_be_used_by(user, uses_any=True)
-        if is_loop_free and key != own:
+        if is_loop_free and key != own and key not in denied:
             upstreams.append(node_id(key))
     return upstreams
 

@@ -21,7 +21,7 @@ from actors.control.reports.paths.path_reports import (
     no_relay_reason,
     pruned_reason,
 )
-from actors.control.reports.routes.exits import forbidden_exit_problem
+from actors.control.reports.routes.denied_exits import present_denials
 from actors.control.reports.routes.route_reports import RouteReports
 from actors.control.reports.routes.service_addresses import ServiceReport, service_at
 from actors.control.reports.routes.withheld_offers import MAX_NOTES
@@ -35,6 +35,7 @@ from smeg.documents.addresses import host_prefix, overlay_prefix
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
+from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import ALL_IPV4, unmapped
 from smeg.model.host_setup.kernel_routing import Address, Network
 from smeg.model.routes.candidate_routes import CandidateRoute
@@ -75,6 +76,9 @@ class Tracer:
         if network := self._excepted_network(to):
             step = _step(_OUTSIDE_MESH, "here", str(to), f"{network} is an exception, so it bypasses the exit node")
             return self._with_notes({**_empty_trace(str(to)), "steps": [step]}, to)
+        if denial := self._exit_denial(to):
+            refused: Trace = {**_empty_trace(str(to)), "reached": False, "problem": denial.message, "hint": denial.hint}
+            return self._with_notes(refused, to)
         if isinstance(to, IPv4Address):
             return self._with_notes(self._with_nat_notes(self._trace_ipv4(to), to), to)
 
@@ -125,13 +129,7 @@ class Tracer:
             self._raise_if_first_hop_fails(trace["steps"], to)
         except _Unreachable as error:
             return {**trace, "reached": False, "problem": str(error)}
-
-        follows_route = view is None and trace["steps"][0]["mesh"] != _OUTSIDE_MESH
-        longest = self._longest_route(to) if follows_route else None
-        if longest is None:
-            return trace
-        route_view, route = longest
-        return self._unless_denied(trace, route_view) if is_part_of_default(route.prefix) else trace
+        return trace
 
     def _longest_route(self, to: IPv6Address) -> tuple[MeshView, Route] | None:
         routes = ((view, route) for view in self._views.values() for route in view.chosen_routes if to in route.prefix)
@@ -139,13 +137,10 @@ class Tracer:
             routes = ((view, route) for view, route in routes if not is_part_of_default(route.prefix))
         return max(routes, key=lambda pair: (pair[1].prefix.prefixlen, pair[0].id), default=None)
 
-    def _unless_denied(self, trace: Trace, view: MeshView) -> Trace:
-        """Apply the access rules to a trace through an exit node."""
-        if not trace["reached"]:
-            return trace
-        if denial := forbidden_exit_problem(view, self._own, needs_dns=False):
-            return {**trace, "reached": False, "problem": denial.message, "hint": denial.hint}
-        return trace
+    def _exit_denial(self, to: Address) -> Problem | None:
+        """Why the access rules leave this node without an exit node for this address, if they do."""
+        denials = present_denials(self._views.values(), self._own, self._routes.forecast.policy, needs_dns=False)
+        return next(iter(denials.values())) if denials and self._is_for_exit(to) else None
 
     def _own_and_device_ipv4(self, view: MeshView) -> dict[IPv6Address, IPv4Address]:
         """The IPv4 addresses of this node and of the devices, by their IPv6 addresses."""
@@ -211,7 +206,7 @@ class Tracer:
         if found["reached"]:
             name = view.display_name(via)
             found["steps"].append(_step(_OUTSIDE_MESH, name, str(to), f"{name} {role}"))
-        return self._unless_denied(found, view) if is_default_route else found
+        return found
 
     def _trace_service(self, report: ServiceReport) -> Trace:
         """The steps to the provider in use, and a note on each other provider."""
