@@ -16,11 +16,13 @@ from msgspec import Struct, field
 from smeg.acl.access import Access, Bitmap, ResolvedRule, indexes
 from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Entity
+from smeg.acl.exit_access import distinct_exits, keys_of, members_of
 from smeg.acl.guests import NON_GUESTS
-from smeg.acl.parser import ALL
+from smeg.acl.parser import ALL, INTERNET
 from smeg.acl.services import EVERYTHING, Services, format_services, union, without
 from smeg.documents.keys import NodeKey
 from smeg.util.notation import series
+from smeg.util.replacing import replace
 
 MAX_STEPS = 500_000
 """The budget of comparisons between entity groups and rules. Beyond it, the changes are listed rule by rule."""
@@ -50,17 +52,44 @@ def differences(before: EffectiveRules, after: EffectiveRules, entities: Sequenc
     """The access that entities gain or lose by new rules, the losses first."""
     # The bitmaps can only be compared if both use the same list of entities.
     entities = after.with_networks(before.with_networks(entities))
-    changes = _changes(before.access_among(entities), after.access_among(entities))
+    old, new = before.access_among(entities), after.access_among(entities)
+    if old.uses_via or new.uses_via:
+        changes = [*_changes(old, new, ~new.bitmap(INTERNET)), *_changes_by_exit(old, new)]
+    else:
+        changes = list(_changes(old, new, new.all_entities))
     return sorted(changes, key=lambda change: (change.gains, str(change)))
 
 
-def _changes(before: Access, after: Access) -> Iterator[Change]:
-    """Find the differences, and put each into words."""
+def _changes_by_exit(before: Access, after: Access) -> Iterator[Change]:
+    """The changes of access to the internet, each with the exit nodes at which it happens."""
+    internet = after.bitmap(INTERNET)
+    found: defaultdict[Change, Bitmap] = defaultdict(int)
+    for exits in distinct_exits(members_of(after), before, after):
+        for change in _changes(before.at_exits(exits), after.at_exits(exits), internet):
+            found[change] |= exits
+    for change, exits in found.items():
+        protectors = change.protectors & keys_of(after, exits)
+        yield replace(change, destinations=internet_via(after, exits), protectors=protectors)
+
+
+def internet_via(access: Access, exits: Bitmap) -> str:
+    """Names the internet through these members, which must not be none. Lists them or the others, whichever is less."""
+    members = members_of(access)
+    named, others = members & exits, members & ~exits
+    if not others:
+        return INTERNET
+    if named.bit_count() <= others.bit_count():
+        return f"{INTERNET} via {format_names((access.entities[i] for i in indexes(named)), 'or')}"
+    return f"{INTERNET} via any exit node but {format_names((access.entities[i] for i in indexes(others)), 'and')}"
+
+
+def _changes(before: Access, after: Access, among: Bitmap) -> Iterator[Change]:
+    """Find the differences at the destinations in `among`, and put each into words."""
     describe = describer(after)
     try:
-        changed = _changed_access(before, after)
+        changed = _changed_access(before, after, among)
     except _TooManyStepsError:
-        changed = _changed_rules(before, after)
+        changed = [(difference, to & among) for difference, to in _changed_rules(before, after) if to & among]
 
     for (sources, old, new), destinations in changed:
         change = partial(
@@ -83,7 +112,7 @@ def _protectors(access: Access, destinations: Bitmap) -> frozenset[NodeKey]:
     return frozenset(key for entity in entities for key in (*entity.via, entity.standby) if key is not None)
 
 
-def _changed_access(before: Access, after: Access) -> list[tuple[_Difference, Bitmap]]:
+def _changed_access(before: Access, after: Access, among: Bitmap) -> list[tuple[_Difference, Bitmap]]:
     """Each difference in access, with all destinations to which it applies. Raises `_TooManyStepsError`."""
     changed_rules = _rule_keys(before) ^ _rule_keys(after)
     budget = _Budget(MAX_STEPS)
@@ -91,7 +120,7 @@ def _changed_access(before: Access, after: Access) -> list[tuple[_Difference, Bi
     enforced = after.where(lambda entity: bool(entity.via))
     # Only the sources and destinations of added and removed rules can be affected.
     changed_destinations = reduce(or_, (to for _, to, _ in changed_rules), 0)
-    affected = enforced & changed_destinations
+    affected = enforced & changed_destinations & among
 
     rules = (*before.resolved, *after.resolved)
     found: defaultdict[_Difference, Bitmap] = defaultdict(int)

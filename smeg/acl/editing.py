@@ -9,7 +9,7 @@ from operator import attrgetter
 
 from yaml.nodes import MappingNode, Node, SequenceNode
 
-from smeg.acl.parser import MAX_TEXT, Rule, read
+from smeg.acl.parser import ALL, MAX_TEXT, Rule, read
 from smeg.config.yaml_nodes import compose, is_empty
 from smeg.errors import LocalError
 
@@ -19,15 +19,17 @@ _HEADER = "allow:\n"
 _without_position = attrgetter("sources", "destinations", "services", "via")
 
 
-def with_rule(text: str, source: str, destination: str, ports: Sequence[str]) -> tuple[str, int]:
+def with_rule(text: str, source: str, destination: str, ports: Sequence[str], via: str = "") -> tuple[str, int]:
     """The text with one more rule at the end of `allow`, and the line of that rule. Without ports, the rule allows all
     traffic. A text that has the rule already stays as it is. Raises `LocalError`."""
-    entry = _entry(source, destination, ports)
+    rules = read(text).rules
+    is_needless = via == ALL and not rules.uses_via  # The first `via` makes all rules for the internet need one.
+    entry = _entry(source, destination, ports, "" if is_needless else via)
     parsed_entry = read(f"{_HEADER}- {entry}")
     if parsed_entry.mistakes:
         raise LocalError("bad-argument", "; ".join(message for _, message in parsed_entry.mistakes))
 
-    present = read(text).rules.allow
+    present = rules.allow
     for rule in present:
         if _are_same_rules([rule], parsed_entry.rules.allow):
             return text, rule.line
@@ -59,10 +61,12 @@ def rules_from(sources: Iterable[str]) -> str:
     return _HEADER + "".join(f"  - {{from: {_scalar(source)}}}\n" for source in sources)
 
 
-def _entry(source: str, destination: str, ports: Sequence[str]) -> str:
+def _entry(source: str, destination: str, ports: Sequence[str], via: str) -> str:
     fields = f"from: {_scalar(source)}, to: {_scalar(destination)}"
     if ports:
         fields += f", ports: {_scalar_or_list(ports)}"
+    if via:
+        fields += f", via: {_scalar(via)}"
     return "{" + fields + "}"
 
 

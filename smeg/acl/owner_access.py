@@ -6,8 +6,9 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from smeg.acl.access import Access, Bitmap
-from smeg.acl.differences import describer
+from smeg.acl.access import ANY_EXIT, Access, Bitmap
+from smeg.acl.differences import describer, internet_via
+from smeg.acl.exit_access import members_of
 from smeg.acl.parser import ALL, INTERNET
 from smeg.acl.services import EVERYTHING, Services, format_services, union
 from smeg.model.settings.owners import is_owner_id
@@ -21,6 +22,10 @@ class Reached(NamedTuple):
     services: str
 
 
+_Scope = tuple[Bitmap, Bitmap, Bitmap]
+"""Sources, destinations, and the exit nodes at which a grant holds."""
+
+
 def reached_by_owners(access: Access, disabled: Collection[str] = ()) -> Iterator[Reached]:
     """`disabled` are the ids of devices that reach nothing, whatever the rules say."""
     describe = describer(access)
@@ -32,25 +37,29 @@ def reached_by_owners(access: Access, disabled: Collection[str] = ()) -> Iterato
 
     for owner_id in sorted(owner_ids):
         machines = access.bitmap(f"tag:{owner_id}") & enabled
-        for (sources, destinations), services in _grants(access, machines, areas).items():
+        for (sources, destinations, exits), services in _grants(access, machines, areas).items():
             some = "" if sources == machines else describe(sources, 0)
-            yield Reached(owner_id, some, describe(destinations, sources), format_services(services))
+            reached = describe(destinations, sources) if exits == ANY_EXIT else internet_via(access, exits)
+            yield Reached(owner_id, some, reached, format_services(services))
 
 
-def _grants(access: Access, machines: Bitmap, areas: Collection[Bitmap]) -> dict[tuple[Bitmap, Bitmap], Services]:
+def _grants(access: Access, machines: Bitmap, areas: Collection[Bitmap]) -> dict[_Scope, Services]:
     """The services by sources and destinations, without those that a wider grant includes."""
-    found: defaultdict[tuple[Bitmap, Bitmap], Services] = defaultdict(tuple)
+    found: defaultdict[_Scope, Services] = defaultdict(tuple)
     for rule in access.resolved:
         sources = rule.sources & machines
+        if rule.rule.via and not rule.exits & members_of(access):
+            continue
         for area in areas if sources else ():
             destinations = rule.destinations & area
             is_loopback = sources == destinations and sources.bit_count() == 1
             if destinations and not is_loopback:
-                found[sources, destinations] = union((*found[sources, destinations], *rule.rule.services))
+                scope = sources, destinations, rule.exits
+                found[scope] = union((*found[scope], *rule.rule.services))
 
     unlimited = [pair for pair, services in found.items() if services == EVERYTHING]
     return {pair: services for pair, services in found.items() if not any(_includes(each, pair) for each in unlimited)}
 
 
-def _includes(wide: tuple[Bitmap, Bitmap], narrow: tuple[Bitmap, Bitmap]) -> bool:
+def _includes(wide: _Scope, narrow: _Scope) -> bool:
     return wide != narrow and all(inner & outer == inner for outer, inner in zip(wide, narrow, strict=True))

@@ -95,6 +95,8 @@ class DraftRequest(TypedDict):
     """`to` of that rule."""
     ports: NotRequired[Annotated[list[Word], Constraints(high=256)] | None]
     """`ports` of that rule. Default: all traffic."""
+    via: NotRequired[Word | None]
+    """`via` of that rule. `all` is written only if the text has `via` already."""
 
 
 class Draft(TypedDict):
@@ -113,9 +115,10 @@ def draft_rules(daemon: Daemon, arguments: DraftRequest) -> Draft:
     source = arguments.get("source")
     destination = arguments.get("destination")
     ports = arguments.get("ports")
+    via = arguments.get("via")
     if source and destination:
-        text, line = with_rule(text, source, destination, ports or ())
-    elif source or destination or ports:
+        text, line = with_rule(text, source, destination, ports or (), via or "")
+    elif source or destination or ports or via:
         raise LocalError("bad-argument", "a rule needs both `source` and `destination`")
     return {"text": text, "line": line, "groups": list(read(text).rules.groups)}
 

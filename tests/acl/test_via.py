@@ -6,11 +6,20 @@ from ipaddress import ip_network
 
 import pytest
 
+from actors.control.reports.access.connection_check import ConnectionCheck
+from actors.control.reports.access.logged_connections import LogJudge
+from smeg.acl.differences import differences
+from smeg.acl.editing import with_rule
+from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import INTERNET_ENTITY, Entity, Kind
 from smeg.acl.exit_access import allowed_exits, keys_of
+from smeg.acl.owner_access import reached_by_owners
 from smeg.acl.services import read_service
 from smeg.acl.signed_rules import CheckedRules, check
 from smeg.acl.targets import targets
+from smeg.commands.connections import LoggedRow
+from smeg.model.settings.owners import owner_tag
+from smeg.model.settings.reaches import ReachItem
 from smeg.util.replacing import replace
 from tests.acl.entities import MESH, key, member
 
@@ -93,3 +102,60 @@ def test_mistakes_prevent_signing(rule: str, error: str) -> None:
 def test_a_test_must_hold_at_each_exit_node_that_it_names(via: str, reach: str, holds: bool) -> None:
     result = checked(SALES, rest=f"tests: [{{from: tag:sales, to: internet, via: {via}, reach: {reach}}}]")
     assert (not result.mistakes) == holds
+
+
+def changes(before: EffectiveRules, *after: str, entities: tuple[Entity, ...] = ENTITIES) -> list[str]:
+    return list(map(str, differences(before, replace(before, signed=checked(*after).signed), entities)))
+
+
+def test_a_preview_names_the_exit_nodes_at_which_access_changes() -> None:
+    before = EffectiveRules(checked("{from: sam, to: internet, via: office}").signed)
+    assert changes(before, "{from: sam, to: internet, via: tag:public}") == [
+        "lost by sam: everything on internet via office",
+        "gained by sam: everything on internet via cheap or spare",
+    ]
+    assert changes(before, "{from: sam, to: internet}") == [
+        "gained by sam: everything on internet via any exit node but office"
+    ]
+    unlimited = EffectiveRules(checked("{from: ada, to: internet}").signed)
+    assert changes(unlimited, STAFF) == []
+    assert changes(unlimited, "{from: sam, to: internet, via: all}") == [
+        "lost by ada: everything on internet",
+        "gained by sam: everything on internet",
+    ]
+
+
+def test_a_reach_loses_the_internet_to_rules_with_via() -> None:
+    owner = owner_tag("priya")
+    guest = member("priya", 9, "guest", owner)
+    before = EffectiveRules(checked("{from: ada, to: internet}").signed, True, {owner: frozenset([ReachItem("internet")])})
+    assert changes(before, STAFF, entities=(*ENTITIES, guest)) == ["lost by priya: everything on internet"]
+
+
+def test_what_a_person_may_reach_names_the_exit_nodes() -> None:
+    owned = replace(SAM, tags=SAM.tags | {owner_tag("sam")})
+    access = checked(SALES).signed.access([owned if each == SAM else each for each in ENTITIES])
+    assert [each.destinations for each in reached_by_owners(access)] == ["internet via cheap or spare"]
+
+
+@pytest.mark.parametrize(("node", "result"), [("office", "denied"), ("cheap", "blocked")])
+def test_a_log_is_judged_by_the_rules_of_its_exit_node(node: str, result: str) -> None:
+    row = LoggedRow(source="fd53::2", destination="", protocol="", port=0, outcome="failed", age=1)
+    [judged] = LogJudge(checked(SALES).signed.access(ENTITIES), key(node)).named([row])
+    assert judged["result"] == result
+
+
+def test_why_lists_the_exit_nodes_and_knows_that_a_peer_may_refuse_its_device() -> None:
+    rules = EffectiveRules(checked(SALES, "{from: peer, to: internet, via: all}").signed)
+    why = ConnectionCheck(rules, ENTITIES, "id", {"id": "work"})
+    assert why.answer("sam", "internet", "")["notes"] == ["allowed exit nodes: cheap, spare"]
+    refused = why.answer("phone", "internet", "")
+    assert not refused["allowed"]
+    assert "its peer peer may use an exit node" in refused["reason"]
+
+
+def test_a_draft_gets_via_all_only_beside_another_via() -> None:
+    plain, _ = with_rule("allow: []", "ada", "internet", (), "all")
+    assert "via" not in plain
+    limited, _ = with_rule("allow: []", "ada", "internet", (), "office")
+    assert with_rule(limited, "ada", "internet", (), "all")[0] == f"{limited}  - {STAFF}\n"

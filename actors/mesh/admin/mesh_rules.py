@@ -17,6 +17,7 @@ from smeg import messages as m
 from smeg.acl.absent_hosts import with_absent_hosts
 from smeg.acl.effective_rules import proposed_access
 from smeg.acl.entities import known_entities
+from smeg.acl.exit_checks import outdated_for_via
 from smeg.acl.guests import unsupported_lockout
 from smeg.acl.parser import read
 from smeg.acl.signed_rules import NO_RULES, SignedRules, check_proposal, pack, rules_of
@@ -115,9 +116,11 @@ class MeshRules(Behaviour):
         if checked.mistakes:
             lines = [f"line {line}: {message}" for line, message in checked.mistakes[:MAX_ERRORS_SHOWN]]
             raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the current rules stay in force")
-        running = (member for key, member in self._directory.members.items() if self._directory.is_up(key))
+        running = [member for key, member in self._directory.members.items() if self._directory.is_up(key)]
         if checked.signed.uses_non_guests and (lockout := unsupported_lockout(running)):
             raise LocalError(lockout.code, lockout.message, lockout.hint)
+        if checked.signed.uses_via and (old := outdated_for_via(running, entities, self._directory.admin_nodes())):
+            raise LocalError(old.code, old.message, old.hint)
         return checked.signed
 
     def _require_trial(self, state: MergedState) -> ChangeVersion:

@@ -20,18 +20,28 @@ const PORTS = [
   [CUSTOM, "Other ports…"],
 ];
 
-// `add` gets {source, destination, ports}. `refresh` takes the names of the groups in the text, and the owners.
+// `add` gets {source, destination, ports, via}. `refresh` takes the names of the groups in the text, and the owners.
 export function ruleForm(world, mesh, add) {
   const source = h("select", { name: "source", required: true });
   const destination = h("select", { name: "destination", required: true });
   const ports = portsField("ports");
-  const fields = [field("Source", source), field("Destination", destination), ...ports.fields];
-  const send = () => add({ source: source.value, destination: destination.value, ports: ports.values() });
+  const via = h("select", { name: "via" });
+  const exitNode = field("Exit node", via);
+  const adapt = () => (exitNode.hidden = destination.value !== "internet");
+  destination.addEventListener("change", adapt);
+  const fields = [field("Source", source), field("Destination", destination), exitNode, ...ports.fields];
+  const send = () => {
+    const rule = { source: source.value, destination: destination.value, ports: ports.values() };
+    return add(destination.value === "internet" ? { ...rule, via: via.value } : rule);
+  };
   const refresh = (groups, people) => {
-    const { sources, destinations } = choices(world, mesh, groups, people);
+    const { sources, destinations, exits } = choices(world, mesh, groups, people);
     setOptions(source, [["", "Choose a source"]], sources);
     setOptions(destination, [["", "Choose a destination"]], destinations);
+    setOptions(via, [["all", "Any exit node"]], exits);
+    adapt();
   };
+  adapt();
   return { element: form(fields, "Add rule", send, { kind: null }), refresh };
 }
 
@@ -91,7 +101,12 @@ export function choices(world, mesh, groups, people) {
   const own = people.length ? [["user:self", "The machines of the source's owner"]] : [];
   const others = world.meshes.filter((other) => other.id !== mesh.id).map((other) => `mesh:${other.name}`);
   const otherMeshes = ["Other meshes", listed(others)];
+  const exits = machines.filter(({ row }) => row.exit && row.role !== "phone");
   return {
+    exits: [
+      ["Tags", listed(exits.flatMap(({ row }) => row.tags.map((tag) => `tag:${tag}`)))],
+      ["Exit nodes", sorted(exits.map(({ word, title }) => [word, title]))],
+    ],
     sources: [["General", [["all", "All except guests"]]], ...shared, otherMeshes],
     destinations: [["General", [...general, ["internet", "The internet, through an exit node"], ...own]], ...shared],
     otherMeshes,

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from shlex import quote
 
+from actors.control.reports.access.exit_verdicts import with_exit_nodes
 from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Entity, Kind, as_network, host_name_resolver
 from smeg.acl.parser import ALL, INTERNET, PREFIXES, canonical_name
@@ -70,6 +71,8 @@ class ConnectionCheck:
         receiver = self._find(evaluator, destination_name, is_source=False)
         served = self._served_at(receiver.entity)
         verdict = evaluator.verdict(sender, receiver, services if port else served)
+        if self._access.uses_via and receiver.entity.kind is Kind.INTERNET and verdict.allowed:
+            verdict = with_exit_nodes(verdict, self._access, source_name, sender, services)
         response = self._response(evaluator, sender, receiver, verdict, served)
 
         for side in (sender, receiver):
@@ -98,6 +101,8 @@ class ConnectionCheck:
         owner = owner_of(guest.tags)
         if owner is None:
             return f"{guest.name} has no owner, and so no reach; only a rule that names it can allow this"
+        if receiver.entity.kind is Kind.INTERNET and self._access.uses_via:
+            return f"the rules use `via`, so only a rule that names {guest.name} or its owner can allow this"
         if receiver.entity.kind is Kind.INTERNET or receiver.entity.is_service:
             destination = receiver.entity.name
         item = quote(str(ReachItem(destination, port=port)))

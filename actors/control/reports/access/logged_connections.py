@@ -34,7 +34,7 @@ class LogJudge:
 
     def __init__(self, access: Access, node: NodeKey) -> None:
         self._is_open = access.rules is None
-        self._evaluator = Evaluator(access, ())
+        self._evaluator = Evaluator(access.at_exit(node), ())
         self._internet = self._evaluator.side(access.internet_index)
         self._node = node
 

@@ -23,6 +23,7 @@ from smeg.acl.differences import Change, differences, format_names
 from smeg.acl.editing import rules_from
 from smeg.acl.effective_rules import bridged_prefixes, effective_rules, proposed_access
 from smeg.acl.entities import Entity, Kind, known_entities
+from smeg.acl.exit_checks import outdated_for_via
 from smeg.acl.guests import NON_GUESTS, unsupported_lockout
 from smeg.acl.lockout import Incoming, would_block
 from smeg.acl.name_lookup import Diagnostics
@@ -57,7 +58,7 @@ from smeg.model.settings.owners import is_called
 from smeg.model.settings.reaches import as_texts
 from smeg.problems.admin_names import with_admin_names
 from smeg.util.dns_labels import label_or_text
-from smeg.wire.versions import is_unsupported
+from smeg.wire.versions import is_unsupported, runs_1_9
 
 _MAX_PAIRS = 100
 _SPOOFING_REASONS = {
@@ -116,7 +117,12 @@ class RulesReport:
             "default_text": rules_from((NON_GUESTS, *map(str, bridged_prefixes(facts)))),
             "limits_guests": facts.expects_guests,
             "reaches": {owner: as_texts(items) for owner, items in sorted(facts.settings.reaches.items())},
+            "ignoring_via": self._members_with_1_9() if signed.uses_via else [],
         }
+
+    def _members_with_1_9(self) -> list[str]:
+        view = self._view
+        return sorted(view.display_name(key) for key, each in view.table.items() if runs_1_9(each.record.protocol))
 
     def _spoofing_warnings(self, access: Access) -> Iterator[str]:
         """A sentence for each kind of allowed source that others could spoof. A member's `via` is its own key."""
@@ -199,10 +205,13 @@ class RulesReport:
 
         mistakes = list(checked.mistakes)
         # A member whose state is still unknown after a start may be running.
-        running = (member for member, state in self._view.member_states() if state in ("alive", "unknown"))
+        running = [member for member, state in self._view.member_states() if state in ("alive", "unknown")]
         if proposed.uses_non_guests and (lockout := unsupported_lockout(running)):
             line = read(text).rules.lines[NON_GUESTS]
             mistakes.append((line, f"{lockout.message}; {lockout.hint}"))
+        if proposed.uses_via and (old := outdated_for_via(running, entities, self._view.admin_nodes)):
+            line = next(rule.line for rule in read(text).rules.allow if rule.via)
+            mistakes.append((line, f"{old.message}; {old.hint}"))
         result["mistakes"] = _mistake_rows(sorted(mistakes))
         result["warnings"] = _mistake_rows(sorted([*checked.warnings, *self._absence_warnings(proposed)]))
         result["moved"] = list(checked.rebound)
