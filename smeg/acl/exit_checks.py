@@ -35,7 +35,7 @@ def _can_mean_members(access: Access, name: str) -> bool:
     return not access.bitmap(name) & others
 
 
-def _enforcers(entities: Iterable[Entity]) -> set[NodeKey]:
+def enforcers_of_via(entities: Iterable[Entity]) -> set[NodeKey]:
     """The exit nodes, and the peers of devices that use one."""
     found: set[NodeKey] = set()
     for entity in entities:
@@ -48,7 +48,7 @@ def outdated_for_via(
     members: Iterable[Member], entities: Iterable[Entity], admins: Iterable[NodeKey]
 ) -> Problem | None:
     """Why rules with `via` must not be signed, if so. 1.9.0 ignores such a rule, and cannot sign a file with one."""
-    needed = _enforcers(entities).union(admins)
+    needed = enforcers_of_via(entities).union(admins)
     names = first_few(each.record.name for each in members if each.key in needed and runs_1_9(each.record.protocol))
     if not names:
         return None
