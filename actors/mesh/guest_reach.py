@@ -6,8 +6,11 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from actors.mesh.context import MeshContext
 from actors.mesh.member_versions import require_upgraded_members
+from smeg.acl.access import Access
+from smeg.acl.parser import INTERNET
 from smeg.acl.reach import read_reach
 from smeg.acl.reach_binding import BoundReach, bind_reach
+from smeg.acl.signed_rules import rules_of
 from smeg.errors import LocalError
 from smeg.model.settings import reaches
 from smeg.model.settings.reaches import MAX_ITEMS, ReachItem
@@ -56,6 +59,7 @@ def widened(
     if len(texts) > MAX_ITEMS:
         raise _too_many(len(texts))
     added, warnings = bind_reach(context.inventory, owner_id, [read_reach(each) for each in texts], meshes)
+    _refuse_internet_beside_via(context, added)
     given = set(map(str, added))
     items = added.union(each for each in before if str(each) not in given)
     if len(items) > MAX_ITEMS:
@@ -63,6 +67,16 @@ def widened(
     if items - current_reach(context, owner_id):
         require_upgraded_members(context.directory, "a guest's reach")
     return BoundReach(items, warnings)
+
+
+def _refuse_internet_beside_via(context: MeshContext, items: Iterable[ReachItem]) -> None:
+    """Such an item would allow nothing. Raises `LocalError`."""
+    signed = rules_of(context.facts.settings.rules.setting)
+    destinations = Access(signed.rules, signed.names, ()).leaves(item.destination for item in items)
+    if signed.uses_via and INTERNET in destinations:
+        message = "a reach cannot have the internet, because the access rules choose exit nodes with `via`"
+        hint = "nothing was changed; add a rule such as {from: user:NAME, to: internet, via: EXIT-NODE} instead"
+        raise LocalError("bad-rules", message, hint)
 
 
 def sign_items(context: MeshContext, owner_id: str, items: frozenset[ReachItem]) -> tuple[bytes, ...]:

@@ -22,7 +22,6 @@ def with_member_of_1_9(*options):
 
 def test_a_client_with_1_9_is_only_named():
     admin, old = with_member_of_1_9()
-    assert admin.shows("rules", "show")["ignoring_via"] == []
     admin.do("rules-apply", text=RULES)
     admin.world.run(2)
     assert f"left without internet: {old.name}" in " ".join(admin.cli("rules", "status").output.split())

@@ -129,7 +129,9 @@ def test_a_preview_names_the_exit_nodes_at_which_access_changes() -> None:
 def test_a_reach_loses_the_internet_to_rules_with_via() -> None:
     owner = owner_tag("priya")
     guest = member("priya", 9, "guest", owner)
-    before = EffectiveRules(checked("{from: ada, to: internet}").signed, True, {owner: frozenset([ReachItem("internet")])})
+    before = EffectiveRules(
+        checked("{from: ada, to: internet}").signed, True, {owner: frozenset([ReachItem("internet")])}
+    )
     assert changes(before, STAFF, entities=(*ENTITIES, guest)) == ["lost by priya: everything on internet"]
 
 
