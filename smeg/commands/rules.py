@@ -72,7 +72,7 @@ class RulesInForce(TypedDict):
     """Whether the mesh has or awaits a guest, so that its members filter even without rules."""
     reaches: dict[str, list[str]]
     """By owner id, the destinations that this person's guest machines reach, whatever the rules say."""
-    ignoring_via: NotRequired[list[str]]
+    ignoring_via: list[str]
     """If the rules use `via`, the members with 1.9.0. They may choose an exit node that refuses them."""
 
 
