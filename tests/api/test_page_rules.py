@@ -25,6 +25,23 @@ def confirm(page, button, reason):
     press(page, button)
 
 
+def test_the_form_offers_exit_nodes_for_the_internet_and_keeps_via(browser, tmp_path):
+    with daemon_factory() as make:
+        ada = make(tmp_path / "ada")
+        ada.start()
+        form_mesh("home", ada)
+        limited = "{from: ada, to: internet, via: tag:public}"
+        with api_service(ada.socket) as api, opened(browser, api) as page:
+            open_rules(page)
+            assert not page.locator("[name=via]").is_visible()
+            rules_text(page).fill(f"allow:\n  - {limited}\n")
+            add_rule(page, "all", "internet", "443")
+            assert page.locator("[name=via]").is_visible()
+            added = "{from: all, to: internet, ports: 443, via: all}"
+            wait_for("the rule is added", lambda: added in rules_text(page).input_value(), 5)
+            assert limited in rules_text(page).input_value()
+
+
 def test_the_form_adds_rules_and_keeps_the_text(browser, tmp_path):
     with daemon_factory() as make:
         ada, other = make(tmp_path / "ada"), make(tmp_path / "all")
