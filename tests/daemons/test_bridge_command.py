@@ -9,6 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from smeg.cli.main import main
+from smeg.edges.disk.bridge_markers import load_bridged
 from smeg.errors import LocalError
 from tests.helpers.loopback import Daemon, daemon_factory
 from tests.helpers.nodes import wait_for_value
@@ -60,7 +61,7 @@ def test_the_choice_outlasts_the_daemon_and_never_covers_a_mesh_that_was_not_nam
     printed(node, "bridge", "on", "lab", "later")
     assert bridged(node) == ["lab", "later"]
     assert "bridges no meshes" in printed(node, "bridge", "off")
-    assert list(node.state.rglob("bridged")) == []
+    assert load_bridged(node.state) == frozenset()
 
 
 def test_the_key_wins_only_where_it_is_written(node: Daemon) -> None:

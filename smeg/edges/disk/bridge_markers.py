@@ -5,13 +5,15 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from smeg.documents.addresses import MESH_ID
 from smeg.edges.disk.files import PRIVATE_FILE, remove_file, write_file
 from smeg.edges.disk.state_files import BRIDGED, MESHES
 
 
 def load_bridged(state_dir: Path) -> frozenset[str]:
     """The ids of the meshes. One whose folder cannot be read stays isolated, and the Store actor reports it."""
-    return frozenset(marker.parent.name for marker in state_dir.glob(f"{MESHES}/*/{BRIDGED.name}"))
+    folders = (marker.parent.name for marker in state_dir.glob(f"{MESHES}/*/{BRIDGED.name}"))
+    return frozenset(filter(MESH_ID.fullmatch, folders))  # An admin who leaves keeps the folder under another name.
 
 
 def save_bridged(state_dir: Path, meshes: frozenset[str]) -> None:
