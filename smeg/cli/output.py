@@ -82,9 +82,19 @@ def confirm(question: str, *, abort: bool = False, default: bool = False) -> boo
     return click.confirm(prompt, default=default, abort=abort, prompt_suffix=" ", show_default=False, err=True)
 
 
+def runnable(text: str, mesh: str | None = None) -> str:
+    """`text` with `sudo` and MESH in those of its commands that need them here. `mesh` replaces that of the command."""
+    if "smeg-cli " in text:
+        # Imported late: most runs print no command.
+        from smeg.cli.mesh_in_hints import with_mesh_in_text
+
+        text = with_mesh_in_text(text, mesh)
+    return with_sudo_in_text(text)
+
+
 def print_labelled(label: str, text: str, colour: str, err: bool = False) -> None:
-    """Print `label: text`, with further lines aligned. Commands in backticks get `sudo` if this user needs it."""
-    first, *others = with_sudo_in_text(text).split("\n")
+    """Print `label: text`, with further lines aligned. Commands in backticks are made `runnable`."""
+    first, *others = runnable(text).split("\n")
     print_message(sanitise(first), f"{coloured(label, colour, err)}: ", err)
     for line in others:
         print_message(sanitise(line), f"{' ' * len(label)}: ", err)

@@ -7,7 +7,8 @@ An omitted MESH argument defaults to this node's only mesh; `only_mesh` finds it
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import partial, wraps
 from pathlib import Path
 from typing import Any, cast
@@ -137,7 +138,7 @@ def _token_ids(context: click.Context) -> list[str]:
     return [row["id"] for each in token_lists for row in each["tokens"]]
 
 
-def _known_meshes(context: click.Context) -> list[MeshRow]:
+def known_meshes(context: click.Context) -> list[MeshRow]:
     """This node's meshes; empty if the daemon does not respond."""
     try:
         return _ask_for_completion(context, LIST_MESHES({}))["meshes"]
@@ -149,10 +150,21 @@ def _ask_for_completion[R: Fields](context: click.Context, call: Call[R]) -> R:
     return (context.find_object(CliSettings) or CliSettings()).ask(call, _COMPLETION_TIMEOUT_SECONDS)
 
 
-MESH = KnownName(_mesh_names)
+class _MeshName(KnownName):
+    """Records the mesh that the user has named, for the messages of the command."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        mesh: str = super().convert(value, param, ctx)
+        if ctx is not None:
+            ctx.ensure_object(CliSettings).mesh = mesh
+        return mesh
+
+
+MESH = _MeshName(_mesh_names)
 NODE = KnownName(_member_names)
 DEVICE = KnownName(_device_names)
 NODE_OR_DEVICE = KnownName(lambda context: _member_names(context) + _device_names(context))
+_MACHINES = (NODE, DEVICE, NODE_OR_DEVICE)
 TOKEN_ID = KnownName(_token_ids)
 
 
@@ -191,6 +203,9 @@ class MeshArgument(click.Argument):
     def handle_parse_result(
         self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
     ) -> tuple[Any, list[str]]:
+        later = _arguments(ctx)[1:]
+        if args and later and self.type is MESH and not ctx.resilient_parsing:
+            ctx.fail(f"{_takes(ctx, later)} after MESH; unexpected extra argument: {' '.join(args)}")
         names = [str(each.name) for each in _arguments(ctx) if not _is_replaced(each, opts)]
         *earlier, last = (opts.get(name) for name in names)
         last_is_unset = not isinstance(last, str)  # It is then click's marker for "no value".
@@ -207,7 +222,7 @@ class MeshArgument(click.Argument):
         first_word = values[0] if values else None
         if self.type is not MESH or not isinstance(first_word, str):
             return False
-        return not any(_names_mesh(first_word, mesh) for mesh in _known_meshes(ctx))
+        return not any(names_mesh(first_word, mesh) for mesh in known_meshes(ctx))
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[click.shell_completion.CompletionItem]:
         """If MESH was omitted, or this node has only one mesh, complete the next argument instead."""
@@ -215,12 +230,12 @@ class MeshArgument(click.Argument):
         missing = [each for each in later if ctx.get_parameter_source(str(each.name)) is not _FROM_COMMAND_LINE]
         if missing != later:  # MESH was omitted, so the typed words have been shifted to the later arguments.
             return missing[0].shell_complete(ctx, incomplete) if missing else []
-        if missing and len(_known_meshes(ctx)) <= 1:
+        if missing and len(known_meshes(ctx)) <= 1:
             return missing[0].shell_complete(ctx, incomplete) or super().shell_complete(ctx, incomplete)
         return super().shell_complete(ctx, incomplete)
 
 
-def _names_mesh(word: str, mesh: MeshRow) -> bool:
+def names_mesh(word: str, mesh: MeshRow) -> bool:
     is_id_prefix = len(word) >= _MIN_ID_PREFIX and mesh["id"].startswith(word)
     return word == mesh["name"] or is_id_prefix
 
@@ -233,29 +248,68 @@ def _is_replaced(argument: click.Argument, opts: Mapping[str, Any]) -> bool:
     return isinstance(argument, ReplaceableArgument) and argument.is_replaced(opts)
 
 
-def mesh_argument[F: Callable[..., Any]](command: F) -> F:
-    """Add the optional argument MESH to a command. It defaults to this node's only mesh."""
+def _takes(context: click.Context, given: Sequence[click.Argument]) -> str:
+    """Say that the command takes one of each of the arguments that were `given` after MESH."""
+    nouns = ["machine" if each.type in _MACHINES else each.human_readable_name for each in given]
+    takes = " and ".join(f"one {noun}" for noun in nouns) or "no machine"
+    condition = "" if given == _arguments(context)[1:] else " with these options"
+    return f"`{context.command_path.partition(' ')[2]}` takes {takes}{condition}"
+
+
+@contextmanager
+def explaining_surplus_word(word: str) -> Iterator[None]:
+    """If the `word` in the place of MESH is no mesh, say what the command takes: it may be one argument too many."""
+    try:
+        yield
+    except LocalError as error:
+        context = click.get_current_context()
+        if error.problem.code != "unknown-mesh" or len(_arguments(context)) == 1:
+            raise
+        given = [each for each in _arguments(context)[1:] if context.params[str(each.name)] is not None]
+        message = f"{_takes(context, given)}, so {word!r} was read as MESH, but this node has no such mesh"
+        raise LocalError(error.problem.code, message, error.problem.hint) from None
+
+
+def _default_mesh(settings: CliSettings, values: Mapping[str, Any]) -> str:
+    mesh = only_mesh(settings)
+    settings.has_one_mesh = True
+    return mesh
+
+
+def mesh_argument[F: Callable[..., Any]](
+    command: F, default: Callable[[CliSettings, Mapping[str, Any]], str] = _default_mesh
+) -> F:
+    """Add the optional argument MESH to a command. `default` gets the values of the other parameters."""
 
     @wraps(command)
     def with_mesh(*args: Any, mesh: str | None, **kwargs: Any) -> Any:
         settings = click.get_current_context().ensure_object(CliSettings)
-        return command(*args, mesh=only_mesh(settings) if mesh is None else mesh, **kwargs)
+        if mesh is None:
+            return command(*args, mesh=default(settings, kwargs), **kwargs)
+        with explaining_surplus_word(mesh):
+            return command(*args, mesh=mesh, **kwargs)
 
     return cast("F", click.argument("mesh", cls=MeshArgument, type=MESH, required=False)(with_mesh))
 
 
+def mesh_labels(meshes: Sequence[MeshRow]) -> list[str]:
+    """The word that selects each mesh: its name or, if another mesh has that too, its short id."""
+    names = [mesh["name"] for mesh in meshes]
+    return [mesh["name"] if names.count(mesh["name"]) == 1 else mesh["id"][:SHORT_ID_LENGTH] for mesh in meshes]
+
+
 def only_mesh(daemon: DaemonClient) -> str:
     """The name of this node's only mesh. Raises `UsageError`, `LocalError`."""
-    meshes = daemon.ask(LIST_MESHES({}))["meshes"]
+    return only_mesh_of(daemon, daemon.ask(LIST_MESHES({}))["meshes"])
+
+
+def only_mesh_of(daemon: DaemonClient, meshes: Sequence[MeshRow]) -> str:
     names = [mesh["name"] for mesh in meshes]
     if len(names) == 1:
         return names[0]
     if names:
-        choices = []
-        for name, mesh in zip(names, meshes, strict=True):
-            # Meshes with the same name are distinguished by their ids.
-            short_id = mesh["id"][:SHORT_ID_LENGTH]
-            choices.append(name if names.count(name) == 1 else f"{name} ({short_id})")
+        labelled = zip(names, mesh_labels(meshes), strict=True)
+        choices = [name if name == label else f"{name} ({label})" for name, label in labelled]
         raise click.UsageError(f"this node is in {len(names)} meshes; choose one of {', '.join(sorted(choices))}")
 
     if reason := eviction_message(daemon):

@@ -104,6 +104,7 @@ class Program(SectionedGroup):
                 stream.reconfigure(errors="backslashreplace")
 
         words = list(sys.argv[1:] if args is None else args)
+        settings = extra.setdefault("obj", CliSettings())
         try:
             translated = translate_legacy_syntax(words)
             status = super().main(translated, prog_name or "smeg-cli", complete_var, standalone_mode=False, **extra)
@@ -116,7 +117,9 @@ class Program(SectionedGroup):
             error.show()
             sys.exit(USAGE)
         except Exception as error:
-            _fail(error, _machine_format(words))
+            # The hint needs the settings, and click has closed the context of the command.
+            with click.Context(self, obj=settings):
+                _fail(error, _machine_format(words))
         sys.exit(status if isinstance(status, int) else 0)
 
 

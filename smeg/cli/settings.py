@@ -35,6 +35,12 @@ class CliSettings:
     """One of `FORMATS`, or one of the command's own formats. None is the command's default."""
     timeout: float | None = None
     """The value of `--timeout`, in seconds."""
+    mesh: str | None = None
+    """The mesh that the user has named, or that was found from a machine."""
+    has_one_mesh: bool = False
+    """Whether the command has found that this node is in only one mesh. Its hints then need no MESH."""
+    has_asked: bool = False
+    """Whether the command has sent a request to the daemon."""
 
     def timeout_or(self, default: float) -> float:
         return default if self.timeout is None else self.timeout
@@ -62,6 +68,7 @@ class CliSettings:
         # Imported late: ZeroMQ is slow to import, and `--help` does not need it.
         from smeg.edges.control import send
 
+        self.has_asked = True
         return send(self.control_socket, call, self.timeout_or(max(timeout, call.timeout_seconds)))
 
     def show[R: Fields](self, result: R, view: Callable[[R], None]) -> None:

@@ -15,6 +15,7 @@ from click.testing import CliRunner, Result
 
 from smeg.cli.main import main
 from smeg.cli.sections import subcommands
+from tests.cli.printed_commands import broken_commands
 from tests.helpers.canned_daemon import CannedDaemon
 
 ROOT = Path(__file__).parents[2]
@@ -76,7 +77,11 @@ MEMBER = {
 
 
 def run(daemon: CannedDaemon, *arguments: str, stdin: str | bytes | None = None) -> Result:
-    return CliRunner().invoke(main, ["--socket", str(daemon.path), *arguments], input=stdin)
+    """Also checks that each command in the messages works as printed."""
+    result = CliRunner().invoke(main, ["--socket", str(daemon.path), *arguments], input=stdin)
+    is_manual = result.stdout.startswith("Usage:") or "manual" in arguments
+    assert is_manual or broken_commands(result.output) == []
+    return result
 
 
 def process(path: Path, *arguments: str, setup: str = "", **how: Any) -> subprocess.Popen[bytes]:

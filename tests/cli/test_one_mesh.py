@@ -57,8 +57,9 @@ def test_the_only_mesh_need_not_be_named(daemon: CannedDaemon, command: str) -> 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_of_several_meshes_one_has_to_be_named(daemon: CannedDaemon, command: str) -> None:
     daemon.answers["list-meshes"] = {"meshes": [{"name": "paris"}, {"name": "lyon"}]}
+    daemon.answers["identify"] = {"by_prefix": None}
     result, meshes = asked(daemon, command, *MORE.get(command, []))
-    assert (result.exit_code, meshes) == (2, [])
+    assert (result.exit_code, {each.name for each in daemon.asked} - {"identify"}) == (2, {"list-meshes"})
     assert "lyon, paris" in result.stderr
     daemon.answers |= {"list-meshes": {"meshes": []}, "status": {"problems": []}}
     result, meshes = asked(daemon, command, *MORE.get(command, []))

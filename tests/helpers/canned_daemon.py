@@ -31,8 +31,9 @@ class CannedDaemon:
         self.heard = threading.Event()
 
     def last(self) -> Mapping[str, Any]:
-        """The arguments of the last request."""
-        return self.asked[-1].arguments
+        """The arguments of the last request. `list-meshes` does not count after another: a hint may have needed it."""
+        requests = [each for each in self.asked if each.name != "list-meshes"] or self.asked
+        return requests[-1].arguments
 
 
 @contextmanager

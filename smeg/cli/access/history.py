@@ -17,7 +17,7 @@ import click
 import orjson
 
 from smeg.cli.output import Cell, local_time, print_message, sanitise, show_rows
-from smeg.cli.parameters import MESH, only_mesh
+from smeg.cli.parameters import MESH, MeshArgument, only_mesh
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.admins import HISTORY, History, HistoryRow
@@ -65,7 +65,7 @@ class _FileFields(TypedDict, total=False):
 
 
 @click.command()
-@click.argument("mesh", type=MESH, required=False)
+@click.argument("mesh", cls=MeshArgument, type=MESH, required=False)
 @click.option("--export", "export_to", type=click.Path(path_type=Path), metavar="FILE",
               help="Also save the signed documents of the history in FILE.")  # fmt: skip
 @click.option("--verify", "to_verify", type=click.Path(exists=True, dir_okay=False, path_type=Path), metavar="FILE",

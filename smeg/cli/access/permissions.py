@@ -9,9 +9,10 @@ from smeg.cli.expiry_parameters import LASTS
 from smeg.cli.guest_warning import warn_of_tunnels_lost_to_guest
 from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.membership.removal_warnings import report_cancelled_tokens, warn_of_lost_devices
+from smeg.cli.mesh_of_machine import mesh_of_machine
 from smeg.cli.network_parameters import owner_option, prefix, tag
 from smeg.cli.output import local_time, name_and_id
-from smeg.cli.parameters import NODE, ReplaceableArgument, mesh_argument
+from smeg.cli.parameters import NODE, ReplaceableArgument
 from smeg.cli.program import report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.people import grant_reach, revoke_reach
@@ -24,7 +25,7 @@ from smeg.model.settings.owners import ordinary_tags, owner_of
 
 
 @click.command()
-@mesh_argument
+@mesh_of_machine("node")
 @click.argument("node", type=NODE, cls=ReplaceableArgument, is_replaced=lambda given: "reach" in given)
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A subnet that NODE may share or advertise; can be repeated.")  # fmt: skip
@@ -78,7 +79,7 @@ def grant(
 
 
 @click.command()
-@mesh_argument
+@mesh_of_machine("node")
 @click.argument("node", type=NODE, cls=ReplaceableArgument, is_replaced=lambda given: "reach" in given)
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A subnet that NODE may no longer share or advertise.")  # fmt: skip

@@ -7,11 +7,10 @@ from pathlib import Path
 
 import click
 
-from smeg.cli.output import coloured, print_message, sanitise
+from smeg.cli.output import coloured, print_message, runnable, sanitise
 from smeg.cli.parameters import config_option
 from smeg.cli.program import UNHEALTHY, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.cli.sudo import with_sudo_in_text
 from smeg.client.doctor.run import Checkup, run_checks
 
 _COLOURS = {"good": "green", "warning": "yellow", "wrong": "red", "unknown": "blue"}
@@ -42,6 +41,6 @@ def _show_checks(result: Checkup) -> None:
         for line in lines[1:]:
             print_message(line, indent)
         if row["hint"] and row["state"] != "good":
-            print_message(sanitise(with_sudo_in_text(row["hint"])), f"{indent}{coloured('fix', 'cyan')}: ")
+            print_message(sanitise(runnable(row["hint"])), f"{indent}{coloured('fix', 'cyan')}: ")
     counts = Counter(row["state"] for row in result["checks"])
     click.echo("\n" + ", ".join(f"{counts[state]} {state}" for state in _COLOURS if counts[state]))

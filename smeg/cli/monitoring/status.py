@@ -21,7 +21,7 @@ from smeg.cli.output import (
     show_fields,
     show_rows,
 )
-from smeg.cli.parameters import MESH, NODE
+from smeg.cli.parameters import MESH, NODE, mesh_labels
 from smeg.cli.program import UNHEALTHY, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.commands.meshes import MeshRow
@@ -85,8 +85,25 @@ def _own_status(settings: CliSettings, mesh: str | None) -> int:
         from smeg.client.upgrade_status import separate_newly_checked_problems
 
         result = separate_newly_checked_problems(result)
+    if settings.machine_format is None and len(result["meshes"]) > 1:
+        _name_meshes_in_hints(settings, result)
     settings.show(result, show_status)
     return 0 if result["healthy"] else UNHEALTHY
+
+
+def _name_meshes_in_hints(settings: CliSettings, result: Status) -> None:
+    """Give the commands in each hint the mesh that has the problem. Only the status of a single mesh tells which."""
+    rows = [row for row in (*result["problems"], *result["notes"]) if "smeg-cli " in row["hint"]]
+    if not rows:
+        return
+    # Imported late: a healthy node does not need it.
+    from smeg.cli.mesh_in_hints import with_mesh_in_text
+
+    statuses = {mesh: settings.ask(STATUS({"mesh": mesh})) for mesh in mesh_labels(result["meshes"])}
+    for row in rows:
+        meshes = [mesh for mesh, status in statuses.items() if row in (*status["problems"], *status["notes"])]
+        if len(meshes) == 1:
+            row["hint"] = with_mesh_in_text(row["hint"], meshes[0])
 
 
 def show_status(result: Status) -> None:

@@ -19,6 +19,7 @@ import click
 import msgspec
 
 from smeg.cli.expiry_parameters import LASTS, Expiry
+from smeg.cli.mesh_of_machine import mesh_of_machine
 from smeg.cli.network_parameters import owner_option
 from smeg.cli.output import Cell, ago, cell_text, local_time, show_rows, size_text
 from smeg.cli.parameters import DEVICE, NODE, mesh_argument, output_option
@@ -130,7 +131,7 @@ def add(
 
 
 @devices_group.command()
-@mesh_argument
+@mesh_of_machine("name")
 @click.argument("name", type=DEVICE)
 @_file_options
 @click.option("--no-spare", is_flag=True, help="Remove the spare peer, and make no second file.")
@@ -390,7 +391,7 @@ def remove(settings: CliSettings, mesh: str, name: str) -> None:
 
 
 @devices_group.command()
-@mesh_argument
+@mesh_of_machine("name")
 @click.argument("name", type=DEVICE)
 @with_settings
 def disable(settings: CliSettings, mesh: str, name: str) -> None:
@@ -407,7 +408,7 @@ def disable(settings: CliSettings, mesh: str, name: str) -> None:
 
 
 @devices_group.command()
-@mesh_argument
+@mesh_of_machine("name")
 @click.argument("name", type=DEVICE)
 @with_settings
 def enable(settings: CliSettings, mesh: str, name: str) -> None:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import click
 
+from smeg.cli.mesh_of_machine import mesh_of_machine
 from smeg.cli.network_parameters import address
 from smeg.cli.parameters import DEVICE, FILE, Duration, mesh_argument, output_option
 from smeg.cli.program import report, show_done, show_warning, with_settings
@@ -105,7 +106,7 @@ def _export_device(
 
 
 @click.command("delete-static")
-@mesh_argument
+@mesh_of_machine("name")
 @click.argument("name", type=DEVICE)
 @with_settings
 def delete_static(settings: CliSettings, mesh: str, name: str) -> None:

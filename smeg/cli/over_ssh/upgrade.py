@@ -11,8 +11,9 @@ from pathlib import Path
 import click
 
 from smeg.cli.id_prefixes import confirm_id_prefix
+from smeg.cli.mesh_of_machine import mesh_with
 from smeg.cli.over_ssh import common
-from smeg.cli.parameters import NODE, only_mesh
+from smeg.cli.parameters import NODE
 from smeg.cli.program import FAILED, UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.client.redaction import problem_fields
@@ -64,7 +65,7 @@ def upgrade(
         raise click.UsageError("give either --from-source or --package")
 
     daemon = common.own_node(settings)
-    member_list = daemon.ask(MEMBERS({"mesh": mesh or only_mesh(daemon)}))
+    member_list = daemon.ask(MEMBERS({"mesh": mesh or mesh_with(settings, members, daemon)}))
     mesh_id = member_list["mesh"]["id"]
     all_rows = member_list["members"]
     named = [_split_port(text) for text in members]

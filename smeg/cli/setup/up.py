@@ -18,7 +18,7 @@ from smeg.cli.membership.join import read_invitation, report_other_expiry, repor
 from smeg.cli.membership.token_cache import remove_cached_token
 from smeg.cli.network.dns_wait import await_names, await_own_name, dns_names
 from smeg.cli.network_parameters import member_ipv4
-from smeg.cli.output import print_message, sanitise
+from smeg.cli.output import print_message, runnable, sanitise
 from smeg.cli.parameters import FileOrText, one_of
 from smeg.cli.parameters import name as name_type
 from smeg.cli.program import UNHEALTHY, report, with_settings
@@ -358,7 +358,7 @@ def _show_next_steps(result: _Result, wants_invite: bool, ask: Ask) -> None:
 
     if result["next"]:
         print_message(f"\nOn the next machine, within ten minutes:\n\n    {with_sudo(result['next'])}\n")
-        print_message(f"`{with_sudo('smeg-cli invite --code')}` creates a code for one more.")
+        print_message(runnable("`smeg-cli invite --code` creates a code for one more.", result["mesh"]["name"]))
     if user := result["viewer"]:
         report("hint", f"`smeg-cli service allow {user}` lets {user} see status and members without sudo")
     if result.get("did") == "made":
@@ -367,5 +367,6 @@ def _show_next_steps(result: _Result, wants_invite: bool, ask: Ask) -> None:
     if result["note"]:
         report("hint", result["note"])
     elif wants_invite and not result["next"]:
-        advice = f"To add another machine, run `{with_sudo('smeg-cli invite --code')}` on an admin's machine."
+        advice = "To add another machine, run `smeg-cli invite --code` on an admin's machine."
+        advice = runnable(advice, result["mesh"]["name"])
         print_message(hint_with_admins(ask, result["mesh"]["id"], advice))
