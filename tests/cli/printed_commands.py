@@ -23,7 +23,7 @@ def broken_commands(output: str) -> list[str]:
 
 
 def _refusal(words: list[str]) -> str:
-    if "--help" in words:
+    if {"--help", "--help-all", "--version"} & set(words):
         return ""
     command: click.Command = main
     while isinstance(command, click.Group) and words and not words[0].startswith("-"):

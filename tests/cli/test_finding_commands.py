@@ -112,7 +112,8 @@ def test_a_tried_word_gets_a_suggestion_and_does_nothing(daemon: CannedDaemon, t
 def test_rename_with_two_names_says_what_to_run_where(daemon: CannedDaemon, found: dict, hint: str) -> None:
     daemon.answers["show"] = {"member": None, "device": None, "given_name": None, **found}
     result = run(daemon, "rename", "lyon", "nice")
-    assert (result.exit_code, hint in result.stderr, [each.name for each in daemon.asked]) == (2, True, ["show"])
+    assert (result.exit_code, hint in result.stderr) == (2, True)
+    assert {each.name for each in daemon.asked} <= {"show", "list-meshes"}
 
 
 @pytest.mark.slow

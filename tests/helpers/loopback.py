@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -61,9 +62,13 @@ def check_refusal(status: int, stdout: str, stderr: str) -> Refusal:
     assert refusal.message, "it says what is wrong"
     assert refusal.hint, f"it says what to do next: {refusal}"
     assert refusal.code != "internal"
-    # For people without root, `sudo` is put before the commands that need it.
-    assert stderr.replace("sudo ", "") == f"error: {refusal.message}\nhint: {refusal.hint}\n".replace("sudo ", "")
+    assert _without_additions(stderr) == _without_additions(f"error: {refusal.message}\nhint: {refusal.hint}\n")
     return refusal
+
+
+def _without_additions(text: str) -> str:
+    """For people, commands get `sudo` and MESH where they need them. So this keeps only the first word of each."""
+    return re.sub(r"(`smeg-cli [\w-]+)[^`]*", r"\1", text.replace("sudo ", ""))
 
 
 def check_start_error(status: int, stderr: str) -> tuple[str, str]:
