@@ -26,13 +26,8 @@ _NEED_MESH_OPTION = ("add", "upgrade", "web")
 
 def with_mesh_in_text(text: str, mesh: str | None = None) -> str:
     """`text` with `mesh` in each command that needs it. The default is the mesh of the running command."""
-    context = click.get_current_context(silent=True)
-    settings = context.find_object(CliSettings) if context else None
-    if context is None or settings is None or settings.has_one_mesh:
-        return text
-    if not settings.has_asked:
-        # A command that works without the daemon does not contact it for a hint.
-        return text
+    context = click.get_current_context()
+    settings = context.ensure_object(CliSettings)
     program = context.find_root().command
     return with_mesh(text, program, mesh or settings.mesh or PLACEHOLDER, cache(lambda: known_meshes(context)))
 

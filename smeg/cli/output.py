@@ -19,6 +19,7 @@ from typing import Any, TextIO
 
 import click
 
+from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo_in_text
 from smeg.cli.wrapping import width_on_terminal, wrapped
 from smeg.commands.values import SHORT_ID_LENGTH
@@ -84,8 +85,10 @@ def confirm(question: str, *, abort: bool = False, default: bool = False) -> boo
 
 def runnable(text: str, mesh: str | None = None) -> str:
     """`text` with `sudo` and MESH in those of its commands that need them here. `mesh` replaces that of the command."""
-    if "smeg-cli " in text:
-        # Imported late: most runs print no command.
+    context = click.get_current_context(silent=True)
+    settings = context.find_object(CliSettings) if context else None
+    if "smeg-cli " in text and settings is not None and settings.hints_may_need_mesh:
+        # Imported late: it loads each command that the text names.
         from smeg.cli.mesh_in_hints import with_mesh_in_text
 
         text = with_mesh_in_text(text, mesh)

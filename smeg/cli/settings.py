@@ -38,7 +38,7 @@ class CliSettings:
     mesh: str | None = None
     """The mesh that the user has named, or that was found from a machine."""
     has_one_mesh: bool = False
-    """Whether the command has found that this node is in only one mesh. Its hints then need no MESH."""
+    """Whether the command has found that this node is in at most one mesh."""
     has_asked: bool = False
     """Whether the command has sent a request to the daemon."""
 
@@ -55,6 +55,11 @@ class CliSettings:
     def can_ask(self) -> bool:
         """Whether a user at a terminal can answer a question."""
         return sys.stdin.isatty() and sys.stderr.isatty() and self.machine_format is None
+
+    @property
+    def hints_may_need_mesh(self) -> bool:
+        # Finding out takes a request, and a command that works without the daemon must not contact it for a hint.
+        return self.has_asked and not self.has_one_mesh
 
     @property
     def control_socket(self) -> Path:

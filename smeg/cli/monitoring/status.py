@@ -85,6 +85,7 @@ def _own_status(settings: CliSettings, mesh: str | None) -> int:
         from smeg.client.upgrade_status import separate_newly_checked_problems
 
         result = separate_newly_checked_problems(result)
+    settings.has_one_mesh = mesh is None and len(result["meshes"]) < 2
     if settings.machine_format is None and len(result["meshes"]) > 1:
         _name_meshes_in_hints(settings, result)
     settings.show(result, show_status)
