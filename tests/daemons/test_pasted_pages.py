@@ -266,10 +266,21 @@ def test_the_internet_is_reached_through_an_exit(world: World, pair: Machines) -
     assert not pair.pings("desktop", "198.51.100.1")
 
 
-def test_two_meshes_are_bridged(pair: Machines) -> None:
+def test_three_meshes_are_bridged_and_a_machine_two_bridges_away_answers_by_name(pair: Machines) -> None:
     with reading(pair, "bridges#Bridge two meshes") as reader:
         reader.paste("build", "server", "server")
         reader.check("desktop", "chosen", address=members(pair, "work")["build"]["address"])
+    join_home = with_code(f"smeg-cli up {EXAMPLE}", pair.paste("server", "smeg-cli invite home --code"))
+    pair.paste("nas", join_home)
+    with reading(pair, "bridges#Add a second bridge and a third mesh") as reader:
+        reader.paste("build", "nas", "bench", "build")
+        address = pair.paste("bench", "smeg-cli ip -6").strip()
+        reader.check("server", "bench", address=address)
+        reader.check("desktop", "1 received")
+    pair.paste("server", "smeg-cli bridge off")
+    wait_for("the other bridge takes over", lambda: pair.pings("desktop", "bench.home.smeg"), 15)
+    pair.paste("nas", "smeg-cli bridge off")
+    wait_for("the meshes are isolated", lambda: pair.attempt("desktop", f"ping -c1 -W1 {address}").returncode != 0, 15)
 
 
 def test_dns_records_and_a_new_name_are_found(office: Machines) -> None:
