@@ -12,6 +12,7 @@ from smeg.api.daemon import Daemon
 from smeg.api.guests import IgnoredAnswers
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field
+from smeg.client.accepted_domains import domains_for_newcomers, up_command
 from smeg.client.codes.code_offering import watch_code
 from smeg.client.guests import check_newcomer
 from smeg.client.inviting import CODE_SECONDS, create_token, fetch_tokens, handing_over
@@ -45,19 +46,28 @@ def _terms(checked: CheckedNewcomer, created: NewToken) -> Terms:
     return terms
 
 
+def _command(invitation: str, created: NewToken, domains: list[str]) -> str:
+    return f"sudo {up_command(invitation, () if created['guest'] else domains)}"
+
+
 class Invite(Changed, QrField, Terms):
     token: str
     """A secret: anyone who has it can join."""
+    command: str
+    """The command for the new machine, on which FILE holds the token."""
 
 
 @operation(router, Http("POST /meshes/{mesh}/invites", status=201, query=("qr",)))
 def invite(daemon: Daemon, arguments: InviteWithQrRequest) -> Invite:
     """Create a token with which others can join. Needs the mesh's admin key on this node."""
     checked = check_newcomer(daemon.ask, arguments)
+    domains = domains_for_newcomers(daemon.ask, arguments["mesh"])
     created = create_token(daemon.ask, arguments)
     token = created["token"]
+    command = _command("FILE", created, domains)
+    terms = _terms(checked, created)
     with handing_over(daemon.ask, arguments, created):
-        return {"token": token, **_terms(checked, created), "changed": True, **qr_field(arguments, token)}
+        return {"token": token, "command": command, **terms, "changed": True, **qr_field(arguments, token)}
 
 
 class CodeRequest(AdmissionArguments, IgnoredAnswers):
@@ -83,8 +93,9 @@ def make_code(daemon: Daemon, arguments: CodeRequest) -> ShortCode:
     If the code dies unused, as after three wrong guesses, its token is cancelled.
     """
     checked = check_newcomer(daemon.ask, arguments)
+    domains = domains_for_newcomers(daemon.ask, arguments["mesh"])
     code, created, note = made = new_join_code(daemon.ask, arguments, daemon.socket)
-    command = f"sudo smeg-cli up {code}"
+    command = _command(str(code), created, domains)
     terms = _terms(checked, created)
     with handing_over(daemon.ask, arguments, created):
         if made.local_port:

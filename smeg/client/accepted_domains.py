@@ -7,21 +7,48 @@ then repeats the request. Root takes neither the path nor the domain from the da
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
+import shlex
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from smeg.commands.declaration import Ask, Call
-from smeg.commands.names import ACCEPT_DOMAIN, DECLINE_DOMAIN, NEEDS_ROOT, ChangedDomain
+from smeg.commands.names import ACCEPT_DOMAIN, DECLINE_DOMAIN, LIST_NAMES, NEEDS_ROOT, ChangedDomain, NameRow
 from smeg.config.accepted_domains import with_domain, without_domain
 from smeg.edges.disk.accepted_names import FILE, empty_if_damaged, read_accepted, write_accepted
 from smeg.edges.disk.files import store_errors
 from smeg.edges.system.user_files import PUBLIC
 from smeg.errors import LocalError, suppress_codes
 from smeg.util.default_paths import default_config_file
-from smeg.util.domains import external_domain
+from smeg.util.domains import external_domain, is_within
 
+_PRIVATE_TOP_LEVEL = ("corp", "example", "home", "internal", "intranet", "lan", "localdomain", "private", "test")
+"""Top-level domains that private networks use, and that the internet does not have."""
 _Edit = Callable[[Mapping[str, str]], dict[str, str]]
 """Takes the accepted domains, each with the id of its mesh, and returns the changed ones."""
+
+
+def is_public_top_level(domain: str) -> bool:
+    return "." not in domain and domain not in _PRIVATE_TOP_LEVEL
+
+
+def has_names_in(row: NameRow, domain: str) -> bool:
+    """Whether a record is in `domain`, or covers it as a wildcard or a split DNS domain."""
+    base = row["name"].removeprefix("*.")
+    has_names_below = row["forwarded"] or base != row["name"]
+    return is_within(base, domain) or (has_names_below and is_within(domain, base))
+
+
+def domains_for_newcomers(ask: Ask, mesh: str) -> list[str]:
+    """The domains that an invitation suggests: those that this host accepts from the mesh, and that have a record."""
+    listed = ask(LIST_NAMES({"mesh": mesh}))
+    in_use = (domain for domain in listed["accepted"] if any(has_names_in(row, domain) for row in listed["names"]))
+    return [domain for domain in in_use if not is_public_top_level(domain)]
+
+
+def up_command(invitation: str, domains: Sequence[str]) -> str:
+    """The command for a new machine. `invitation` is a code, a URL or a file, as it is to be typed."""
+    options = "".join(f" --accept-names {shlex.quote(domain)}" for domain in domains)
+    return f"smeg-cli up {invitation}{options}"
 
 
 def accept_domain(ask: Ask, mesh_id: str, domain: str, config_file: Path | None) -> ChangedDomain:

@@ -13,6 +13,7 @@ import msgspec
 from starlette.applications import Starlette
 from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse, Response
 
+from smeg.client.accepted_domains import up_command
 from smeg.commands.sign_on import JOIN_PATH, LINK_PATH, SERVICE_NAME, JoinRequest, challenge_of
 from smeg.errors import LocalError, Problem, SmegError, suppress_codes
 from smeg.sso import pages
@@ -63,7 +64,8 @@ class _Site:
         with suppress_codes("signed-out"):
             session = self._session(visit)
             person, owned = self._accounts.machines(session.person)
-            return HTMLResponse(pages.machines(person, owned, self._url, session.csrf))
+            command = up_command(self._url, self._accounts.leases.domains(person, self._accounts.policy()))
+            return HTMLResponse(pages.machines(person, owned, command, session.csrf))
         return HTMLResponse(pages.welcome())
 
     def begin(self, visit: Visit) -> Response:

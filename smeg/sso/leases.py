@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable, Collection, Iterable
 from functools import partial
 
+from smeg.client.accepted_domains import domains_for_newcomers
 from smeg.client.device_file_names import SPARE_SUFFIX, file_name
 from smeg.client.device_peers import choose_peer
 from smeg.client.devices import NewFiles, await_guest_tag, new_device
@@ -96,6 +97,11 @@ class Leases:
     def unused_tokens(self, person: Person) -> tuple[str, ...]:
         rows = self._ask(LIST_TOKENS({"mesh": self.mesh}))["tokens"] if person.join_tokens else []
         return tuple(row["id"] for row in rows if row["id"] in person.join_tokens and row["state"] == "valid")
+
+    def domains(self, person: Person, policy: Policy) -> list[str]:
+        """The domains for the command with which a person adds a machine. A guest gets none."""
+        is_guest = GUEST in policy.tags_for(person.claims)
+        return [] if is_guest else domains_for_newcomers(self._ask, self.mesh)
 
     def invite(self, person: Person, policy: Policy) -> NewToken:
         self._check_may_add(person, policy)

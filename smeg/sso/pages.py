@@ -77,7 +77,7 @@ def code(letters: str, url: str) -> str:
     )
 
 
-def machines(person: Person, owned: Sequence[OwnedMachine], url: str, csrf: str) -> str:
+def machines(person: Person, owned: Sequence[OwnedMachine], command: str, csrf: str) -> str:
     """The page of a person who has signed in: her machines, and how to add one."""
     renewal = "while your account is valid" if person.refresh_token else "only when you sign in"
     if owned:
@@ -97,7 +97,7 @@ def machines(person: Person, owned: Sequence[OwnedMachine], url: str, csrf: str)
         _form("/devices", csrf, _h("label", "Device name", for_="name"), name, _h("button", "Add")),
         _h("h2", "Add a Linux machine"),
         _h("p", "Install smegmesh there, and run:"),
-        _h("pre", f"sudo smeg-cli up {url}"),
+        _h("pre", f"sudo {command}"),
         _form("/sign-out", csrf, _h("button", "Sign out", class_="plain")),
     )
 

@@ -102,6 +102,7 @@ def test_the_fields_of_a_body_become_arguments_for_the_daemon(
     daemon: CannedDaemon, api: Service, operation: str, body: object, command: str, arguments: dict[str, object]
 ) -> None:
     daemon.answers[command] = {"token": "smeg1.AAAA"}
+    daemon.answers["list-names"] = {}
     method, path = operation.split()
     assert api.ask(method, f"{MESH}/{path}", body)[0] in (200, 201)
     assert daemon.last().items() >= {"mesh": "paris", **arguments}.items()

@@ -79,6 +79,8 @@ ELSEWHERE = {
     "export --static": "an operation of its own",
     **dict.fromkeys(("name add --served-by", "name add --port", "name add --check"), "an operation of its own"),
     **dict.fromkeys(("name add --failback", "name add --balance"), "an operation of its own"),
+    "invite --no-names": "the token is a field of its own, apart from the command",
+    "join-mesh --accept-names": "the operation accept_domain",
     "invite --code": "an operation of its own",
 }
 """Options that no operation has, and why."""

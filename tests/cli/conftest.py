@@ -10,7 +10,7 @@ import pytest
 from tests.cli.complete_answers import CompleteAnswers
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
 
-_SIDE_QUESTIONS = ("parting", "code-peer", "proxy-socket", "exit-check", "rules-preview")
+_SIDE_QUESTIONS = ("parting", "code-peer", "proxy-socket", "exit-check", "rules-preview", "list-names")
 """Commands ask these on their way. Unless a test prepares another answer, the daemon has nothing to report."""
 
 

@@ -90,5 +90,6 @@ def test_service_allow_names_commands_without_sudo(daemon: CannedDaemon, monkeyp
 
 @pytest.mark.usefixtures("under_sudo")
 def test_the_command_for_the_invited_machine_has_sudo(daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("smeg.cli.membership.invite.new_join_code", lambda *_: ("7-amber-fox", {"warnings": []}, ""))
+    created = {"warnings": [], "guest": False}
+    monkeypatch.setattr("smeg.cli.membership.invite.new_join_code", lambda *_: ("7-amber-fox", created, ""))
     assert "on the other machine: sudo smeg-cli up " in run(daemon, "invite", "paris", "--code").stderr

@@ -47,6 +47,25 @@ def test_the_token_is_alone_on_standard_output(daemon: CannedDaemon) -> None:
     assert run(daemon, "invite", "paris", "--output", "-").stdout == f"{TOKEN}\n"
 
 
+def test_an_invitation_names_the_accepted_domains_that_have_records(daemon: CannedDaemon) -> None:
+    rows = [{"name": name} for name in ("wiki.corp.example", "www.bank.example", "shop.example.org")]
+    daemon.answers["list-names"] = {"names": rows, "accepted": ["corp.example", "org", "unused.example"]}
+    daemon.answers["invite"] = {"token": TOKEN}
+    assert "`smeg-cli up FILE --accept-names corp.example`" in run(daemon, "invite", "paris").stderr
+    assert "`smeg-cli up FILE`" in run(daemon, "invite", "paris", "--no-names").stderr
+    daemon.answers["invite"] = {"token": TOKEN, "guest": True}
+    daemon.answers["rules"] = {}
+    assert "`smeg-cli up FILE`" in run(daemon, "invite", "paris").stderr
+
+
+@pytest.mark.parametrize("command", ["join-mesh", "up"])
+@pytest.mark.parametrize("domain", ["com", ".", "a b", "home.smeg"])
+def test_a_bad_domain_is_refused_before_joining(daemon: CannedDaemon, command: str, domain: str) -> None:
+    result = run(daemon, command, TOKEN, "--accept-names", "corp.example", "--accept-names", domain)
+    assert (result.exit_code, daemon.asked) == (2, [])
+    assert "domain" in result.stderr
+
+
 def test_an_invitation_says_its_limits_and_how_to_cancel_it(daemon: CannedDaemon) -> None:
     daemon.answers["invite"] = {"token": TOKEN, "id": "k3n5dzyt"}
     said = run(daemon, "invite", "paris", "--uses", "3", "--expires", "90m").stderr

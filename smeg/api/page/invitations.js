@@ -87,10 +87,10 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
   open(guest ? "Add a person" : `Invite a machine${forWhom}`, fields, "Invite", send);
 }
 
-function showToken({ token, ends, warnings }, owner) {
+function showToken({ token, command, ends, warnings }, owner) {
   const words = [
     "Save this token to a file on each machine, and run ",
-    h("code", {}, "sudo smeg-cli up FILE"),
+    h("code", {}, command),
     " there. Anyone with it can join.",
   ];
   const terms = h("p", {}, `It can be used until ${dateAndTime(now() + DAY)}. The access ${expiryWords(ends)}.`);

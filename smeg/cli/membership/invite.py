@@ -24,6 +24,7 @@ from smeg.cli.qr import print_qr_code
 from smeg.cli.reach import ignored_yes_option, reach_option, report_reach
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
+from smeg.client.accepted_domains import domains_for_newcomers, up_command
 from smeg.client.guests import check_newcomer
 from smeg.client.inviting import CODE_SECONDS, create_token, default_role_warnings, fetch_tokens, handing_over
 from smeg.client.join_codes import new_join_code
@@ -55,6 +56,7 @@ from smeg.util.notation import duration_text
               help="For short-lived machines: they leave when stopped, and are hidden while offline.")  # fmt: skip
 @click.option("--via", multiple=True, metavar="HOST[:PORT]",
               help="A DNS name or address to join through, whichever peer answers there; can be repeated.")  # fmt: skip
+@click.option("--no-names", is_flag=True, help="Leave --accept-names out of the command for the new machine.")
 @lasts_option
 @owner_option
 @reach_option
@@ -78,6 +80,7 @@ def invite(
     lasts: int | None = None,
     owner: str | None = None,
     reach: tuple[str, ...] = (),
+    no_names: bool = False,
 ) -> None:
     """Create a token or short code for another machine to join.
 
@@ -108,33 +111,37 @@ def invite(
     for warning in check_newcomer(settings.ask, admission)["warnings"]:
         report_with_hint("warning", warning)
 
+    prints_domains = not no_names and settings.machine_format is None
     request: InviteRequest = {**admission, "uses": uses, "expires": min(expires, admission.get("lasts", expires))}
     if output is not None:
-        _write_token(settings, request, output)
+        _write_token(settings, request, output, prints_domains)
     elif as_code:
-        _print_code(settings, admission, qr)
+        _print_code(settings, admission, qr, prints_domains)
     else:
-        _print_token(settings, request)
+        _print_token(settings, request, prints_domains)
 
 
 def _is_given(option: str) -> bool:
     return click.get_current_context().get_parameter_source(option) is not ParameterSource.DEFAULT
 
 
-def _print_token(settings: CliSettings, request: InviteRequest) -> None:
+def _print_token(settings: CliSettings, request: InviteRequest, prints_domains: bool) -> None:
+    domains = domains_for_newcomers(settings.ask, request["mesh"]) if prints_domains else []
     created = create_token(settings.ask, request)
     with handing_over(settings.ask, request, created):
         settings.show({"token": created["token"], "changed": True}, lambda _: click.echo(created["token"]))
     _explain_access(settings, request, created)
     if settings.machine_format is None:
         _explain_token(request["mesh"], created["id"], request["uses"], request["expires"])
-        report("next", "save the token in a file on the new machine, and run `smeg-cli up FILE` there")
+        command = up_command("FILE", () if created["guest"] else domains)
+        report("next", f"save the token in a file on the new machine, and run `{command}` there")
         report("hint", "`smeg-cli invite --code` prints a short code that you can type instead")
 
 
-def _write_token(settings: CliSettings, request: InviteRequest, path: Path) -> None:
+def _write_token(settings: CliSettings, request: InviteRequest, path: Path, prints_domains: bool) -> None:
     # The file comes first, so that an unwritable path fails before the daemon changes anything.
     with new_file(path, PRIVATE) as write:
+        domains = domains_for_newcomers(settings.ask, request["mesh"]) if prints_domains else []
         created = create_token(settings.ask, request)
         with handing_over(settings.ask, request, created):
             write(f"{created['token']}\n")
@@ -142,7 +149,8 @@ def _write_token(settings: CliSettings, request: InviteRequest, path: Path) -> N
     _explain_access(settings, request, created)
     if settings.machine_format is None:
         _explain_token(request["mesh"], created["id"], request["uses"], request["expires"])
-        report("next", f"copy the file to the new machine, and run `smeg-cli up {shlex.quote(path.name)}` there")
+        command = up_command(shlex.quote(path.name), () if created["guest"] else domains)
+        report("next", f"copy the file to the new machine, and run `{command}` there")
 
 
 def _explain_token(mesh: str, token_id: str, uses: int, expires: int) -> None:
@@ -161,7 +169,8 @@ def _explain_access(settings: CliSettings, admission: AdmissionArguments, create
         report_with_hint("warning", warning)
 
 
-def _print_code(settings: CliSettings, admission: AdmissionArguments, qr: bool) -> None:
+def _print_code(settings: CliSettings, admission: AdmissionArguments, qr: bool, prints_domains: bool) -> None:
+    domains = domains_for_newcomers(settings.ask, admission["mesh"]) if prints_domains else []
     code, created, note = new_join_code(settings.ask, admission, settings.socket)
     with handing_over(settings.ask, admission, created):
         settings.show({"code": str(code), "seconds": CODE_SECONDS, "changed": True}, lambda _: click.echo(str(code)))
@@ -169,7 +178,7 @@ def _print_code(settings: CliSettings, admission: AdmissionArguments, qr: bool) 
     if settings.machine_format is None:
         if qr:
             print_qr_code(str(code))
-        command = with_sudo(f"smeg-cli up {code}")
+        command = with_sudo(up_command(str(code), () if created["guest"] else domains))
         report("next", f"on the other machine: {command}")
         report("hint", "the code works once, for ten minutes, while this machine is running")
         if note:

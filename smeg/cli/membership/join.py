@@ -14,10 +14,10 @@ import termios
 import time
 import tty
 from contextlib import ExitStack
-from functools import partial
 
 import click
 
+from smeg.cli.membership.invited_domains import accept_invited_domains, accept_names_option, report_invited_domains
 from smeg.cli.membership.mesh_name_conflict import handle_mesh_name_conflict
 from smeg.cli.membership.meshes import show_new_membership
 from smeg.cli.membership.token_cache import caching_token_on_failure, join_request_for, remove_cached_token
@@ -54,14 +54,15 @@ _CONTROL_U = b"\x15"  # Discards the input so far.
 
 @click.command("join-mesh")
 @click.argument("file", type=FileOrText(), required=False)
+@accept_names_option
 @with_settings
-def join_mesh(settings: CliSettings, file: str | None) -> int:
+def join_mesh(settings: CliSettings, file: str | None, domains: tuple[str, ...] = ()) -> int:
     """Join a mesh with a short code, or the token in FILE.
 
     If FILE is -, the token is read from standard input. Without FILE, the command asks you to paste the token, and does
     not show it. A short code from `smeg-cli invite --code` takes the place of FILE.
 
-    The exit status is 3 if this machine has joined, but cannot load the mesh's access rules.
+    The exit status is 3 if this machine has joined, but cannot load the mesh's access rules or accept a domain.
     """
     invitation = read_invitation(file)
     request = join_request_for(settings.ask, invitation)
@@ -69,7 +70,10 @@ def join_mesh(settings: CliSettings, file: str | None) -> int:
         handle_mesh_name_conflict(settings, request["token"])
         membership = settings.ask(JOIN_MESH(request))
     remove_cached_token(invitation)
-    settings.show(membership, partial(show_new_membership, settings))
+    invited, has_new_domain = accept_invited_domains(settings.ask, membership["mesh"]["id"], domains)
+    membership["changed"] |= has_new_domain
+    settings.show({**membership, **invited}, lambda _: show_new_membership(settings, membership))
+    report_invited_domains(membership["mesh"]["name"], invited)
     for note in taken_name_notes(settings.ask, membership["mesh"]["id"]):
         report_with_hint("note", note)
     if problem := await_missing_nftables(settings.ask, membership["mesh"]["id"]):
@@ -81,7 +85,7 @@ def join_mesh(settings: CliSettings, file: str | None) -> int:
         report_other_expiry(membership["mesh"]["name"], membership["other_expiry"], settings.ask)
     if not membership.get("already"):  # No peer checks the token of an existing member, so it may really have expired.
         report_clock_skew(request["token"])
-    return 0 if problem is None else UNHEALTHY
+    return UNHEALTHY if problem or invited.get("refused_names") else 0
 
 
 def read_invitation(source: str | None) -> str | Code:

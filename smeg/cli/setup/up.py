@@ -14,6 +14,12 @@ import click
 
 from smeg.cli.daemon.config_update import update_config
 from smeg.cli.daemon.process import NO_AUTOSTART_HINT, Running
+from smeg.cli.membership.invited_domains import (
+    InvitedDomains,
+    accept_invited_domains,
+    accept_names_option,
+    report_invited_domains,
+)
 from smeg.cli.membership.join import read_invitation, report_other_expiry, report_other_tags
 from smeg.cli.membership.token_cache import remove_cached_token
 from smeg.cli.network.dns_wait import await_names, await_own_name, dns_names
@@ -31,6 +37,7 @@ from smeg.cli.setup.mesh_wait import await_active_meshes
 from smeg.cli.setup.reply_wait import ping_members
 from smeg.cli.setup.userspace import userspace_values
 from smeg.cli.sudo import with_sudo
+from smeg.client.accepted_domains import domains_for_newcomers, up_command
 from smeg.client.configuring import load_config
 from smeg.client.doctor.port_check import firewall_of_commands
 from smeg.client.doctor.run import commands_to_open_ports, lan_only_hint
@@ -65,7 +72,7 @@ _ADMINS_MAY_ASK = (
 )
 
 
-class _Setup(MeshSetup, Running, ChosenAddress, LocalPorts):
+class _Setup(MeshSetup, Running, ChosenAddress, LocalPorts, InvitedDomains):
     """The results of the steps that change this machine. `did` says whether it has created or joined the mesh,
     `already` that it was a member before, and `left` lists the empty meshes of the same name that it has left."""
 
@@ -113,6 +120,7 @@ def _endpoint(text: str) -> str:
               help="With --userspace, the TCP ports that members may reach here, or none.")  # fmt: skip
 @click.option("--forward", multiple=True, metavar="LOCALPORT:HOST:PORT",
               help="With --userspace, the local ports that lead to members, or none.")  # fmt: skip
+@accept_names_option
 @click.option("--no-invite", is_flag=True, help="Do not print a join code for the next machine.")
 @click.option("--no-ping", is_flag=True, help="Do not test whether other members answer.")
 @with_settings
@@ -130,6 +138,7 @@ def up(
     userspace: bool = False,
     publish: tuple[str, ...] = (),
     forward: tuple[str, ...] = (),
+    domains: tuple[str, ...] = (),
 ) -> int:
     """Start smeg-node, create or join a mesh, and test it.
 
@@ -144,6 +153,9 @@ def up(
     """
     if invitation is not None and mesh is not None:
         raise click.UsageError("--mesh creates a new mesh, and cannot be used with an invitation to an existing one")
+    is_mesh_explicit = invitation is not None or mesh is not None
+    if domains and not is_mesh_explicit:
+        raise click.UsageError("--accept-names needs an invitation or --mesh, to say whose names to accept")
     url = _sign_on_url(invitation)
     code_or_token = None
     if invitation is not None and not url:
@@ -177,10 +189,12 @@ def up(
     else:
         membership = join(settings, code_or_token, deadline)
     mesh_id = membership["mesh"]["id"]
+    invited, has_new_domain = accept_invited_domains(settings.ask, mesh_id, domains)
+    service["changed"] |= has_new_domain
+    report_invited_domains(membership["mesh"]["name"], invited)  # At once, because a later step may fail.
 
     ipv4_fields: ChosenAddress = {}
     if ipv4_address is not None:
-        is_mesh_explicit = invitation is not None or mesh is not None
         service["changed"] |= set_ipv4_address(settings, membership["mesh"], is_mesh_explicit, ipv4_address)
         ipv4_fields = await_address(settings, mesh_id, ipv4_address)
 
@@ -203,7 +217,7 @@ def up(
         ipv4_fields = {"ipv4": own_ipv4(settings.ask, membership)}
     if forwards is not None:
         service["changed"] |= save_forwards(settings, membership["mesh"]["name"], forwards)
-    setup: _Setup = {**membership, **service, **ipv4_fields, **await_local_ports(settings)}
+    setup: _Setup = {**membership, **service, **ipv4_fields, **invited, **await_local_ports(settings)}
     setup["changed"] |= not membership.get("already")
 
     wants_invite = not (no_invite or was_down or url)
@@ -211,7 +225,8 @@ def up(
     if rules_problem is not None and all(each["code"] != rules_problem.code for each in result["problems"]):
         result["problems"].append(problem_row(rules_problem))  # `status` does not list a wait that has timed out.
     settings.show(result, lambda _: _show_result(result, wants_invite, settings.ask))
-    is_unhealthy = is_isolated or "ipv4_refusal" in result or bool(result["port_problems"])
+    has_refusal = "ipv4_refusal" in result or bool(result.get("refused_names"))
+    is_unhealthy = is_isolated or has_refusal or bool(result["port_problems"])
     return UNHEALTHY if is_unhealthy else 0
 
 
@@ -285,7 +300,7 @@ def _next_steps(settings: CliSettings, mesh: str, wants_invite: bool) -> tuple[s
             note = "" if error.problem.code == "not-an-admin" else str(error)
         else:
             commands = commands_to_open_ports(settings.ask, made.local_port) if made.local_port else []
-            return f"smeg-cli up {made.code}", made.note, commands
+            return up_command(str(made.code), domains_for_newcomers(settings.ask, mesh)), made.note, commands
 
     commands = commands_to_open_ports(settings.ask) if _has_public_address() else []
     return "", note, commands

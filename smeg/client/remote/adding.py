@@ -19,6 +19,7 @@ from typing import Annotated, NotRequired, TypedDict
 
 from msgspec import Meta, Struct, convert
 
+from smeg.client.accepted_domains import domains_for_newcomers
 from smeg.client.configuring import load_config
 from smeg.client.granting import name_for_command, not_an_admin
 from smeg.client.inviting import create_token, default_role_warnings
@@ -37,7 +38,7 @@ from smeg.commands.values import MeshName
 from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.edges.underlay.addresses import may_be_overlay
 from smeg.edges.underlay.remote_hosts import connect
-from smeg.errors import LocalError, SmegError, suppress_codes
+from smeg.errors import LocalError, Problem, SmegError, suppress_codes
 from smeg.model.settings.owners import owner_tag
 from smeg.problems.clock_check import utc_text
 from smeg.wire.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
@@ -74,6 +75,8 @@ class _UpOutput(Struct):
     already: bool = False
     closed: tuple[str, ...] = ()
     ipv4: str | None = None
+    accepted_names: tuple[str, ...] = ()
+    refused_names: tuple[Problem, ...] = ()
 
 
 class _GossipOutput(Struct):
@@ -216,6 +219,8 @@ class AddJob:
         finally:
             if not is_token_used:
                 self._cancel_token(token["id"])
+        if not token["guest"]:
+            self._accept_domains()
         return up
 
     def _cancel_token(self, token: str) -> None:
@@ -261,6 +266,21 @@ class AddJob:
         if up.ipv4:
             self._notes.append(f"its IPv4 address is {up.ipv4}")
         return up.changed
+
+    def _accept_domains(self) -> None:
+        """A step of its own, because 1.9.0 refuses the option, and can join without it."""
+        domains = domains_for_newcomers(self._local.ask, self._mesh)
+        if not domains:
+            return
+        options = f"--mesh={self._request.mesh['name']}", *(f"--accept-names={domain}" for domain in domains)
+        try:
+            up = self._machine.cli(_UpOutput, "up", "--no-invite", "--no-ping", *options, seconds=_UP_SECONDS)
+        except LocalError as error:
+            self._notes.append(f"it does not accept the names in {', '.join(domains)}: {error}")
+            return
+        if up.accepted_names:
+            self._notes.append(f"it accepts the mesh's names in {', '.join(up.accepted_names)}")
+        self._notes += [problem.message for problem in up.refused_names]
 
     def _status(self) -> _StatusOutput:
         return self._machine.cli(_StatusOutput, "status", self._mesh)
