@@ -12,7 +12,7 @@ from itertools import takewhile
 
 import click
 
-from smeg.cli.parameters import MESH, MeshArgument, known_meshes, names_mesh
+from smeg.cli.parameters import MESH, MeshArgument, ReplaceableArgument, known_meshes, names_mesh
 from smeg.cli.settings import CliSettings
 from smeg.commands.meshes import MeshRow
 
@@ -44,7 +44,7 @@ def with_mesh(text: str, program: click.Command, mesh: str, list_meshes: Callabl
         # The word that was typed as MESH may be something else, even a secret.
         is_mesh = any(each["name"].startswith(mesh) or each["id"].startswith(mesh) for each in list_meshes())
         option = ["--mesh"] if path[0] in _NEED_MESH_OPTION else []
-        return " ".join([*path, *option, mesh if is_mesh else PLACEHOLDER, *rest])
+        return " ".join([*path, *option, mesh if is_mesh else PLACEHOLDER, *_with_placeholders(command, rest)])
 
     return _IN_BACKTICKS.sub(lambda code: _WORDS_OF_CALL.sub(complete, code[0]), text)
 
@@ -68,6 +68,22 @@ def _lacks_mesh(command: click.Command, path: list[str], rest: list[str], mesh: 
 
     arguments = [each for each in command.params if isinstance(each, click.Argument)]
     takes_mesh = any(isinstance(each, MeshArgument) and each.type is MESH for each in arguments)
-    given = list(takewhile(lambda word: not word.startswith("-"), rest))
+    given = _before_options(rest)
     has_mesh = len(given) >= len(arguments) or given[:1] in ([mesh], [PLACEHOLDER])
     return takes_mesh and not has_mesh
+
+
+def _with_placeholders(command: click.Command, rest: list[str]) -> list[str]:
+    """`rest` with the name of each required argument that it lacks. Otherwise the mesh would be read as one of them."""
+    options = {str(each.name) for each in command.params if set(each.opts) & set(rest)}
+    required = []
+    for each in command.params:
+        is_replaced = isinstance(each, ReplaceableArgument) and each.is_replaced(options)
+        if isinstance(each, click.Argument) and each.required and not is_replaced:
+            required.append(each.human_readable_name)
+    given = _before_options(rest)
+    return [*given, *required[len(given) :], *rest[len(given) :]]
+
+
+def _before_options(words: list[str]) -> list[str]:
+    return list(takewhile(lambda word: not word.startswith("-"), words))

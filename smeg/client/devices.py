@@ -229,7 +229,8 @@ def check_options(ask: Ask, options: DeviceOptions) -> None:
 def _check_may_limit(ask: Ask, options: DeviceOptions, renew: bool) -> None:
     if options.get("expires") or renew:
         message = "--lasts is only for a new device without --expires"
-        raise LocalError("bad-argument", message, "leave one out; `smeg-cli grant --lasts` changes an existing device")
+        hint = "leave one out; `smeg-cli grant NAME --lasts DURATION` changes an existing device"
+        raise LocalError("bad-argument", message, hint)
     if not may_be_admin(ask, options["mesh"]):
         error = LocalError("not-an-admin", "only an admin can use --lasts", "run this on an admin, or use --expires")
         raise error.about("lasts", "only an admin can choose this")

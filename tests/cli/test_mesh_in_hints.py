@@ -26,6 +26,8 @@ def printed(daemon: CannedDaemon, command: str, mesh: str = "work") -> str:
         ("members --wide", "members work --wide"),
         ("device remove phone", "device remove work phone"),
         ("name add wiki --served-by nas", "name add work wiki --served-by nas"),
+        ("evict", "evict work NODE"),
+        ("rules apply --replace", "rules apply work FILE --replace"),
         ("upgrade --all", "upgrade --mesh work --all"),
     ],
 )
@@ -65,6 +67,6 @@ def test_status_names_the_mesh_that_has_the_problem(daemon: CannedDaemon) -> Non
     assert "smeg-cli notify off MESH`" in shown
 
 
-@pytest.mark.parametrize("command", ["grant --lasts", "name add wiki", "members --all-of-them", "memebrs"])
+@pytest.mark.parametrize("command", ["grant --lasts", "why --ping", "members --all-of-them", "memebrs"])
 def test_the_check_of_printed_commands_finds_a_broken_one(command: str) -> None:
     assert broken_commands(f"run `smeg-cli {command}`")

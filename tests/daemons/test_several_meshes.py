@@ -34,9 +34,9 @@ def typed(daemon: Daemon, line: str) -> Result:
     return CliRunner().invoke(main, ["--socket", str(daemon.socket), *line.split()])
 
 
-@pytest.mark.parametrize("command", ["grant", "revoke"])
-def test_the_mesh_follows_from_the_machine_and_is_printed(admin: Daemon, command: str) -> None:
-    done = typed(admin, f"{command} nas --tag server")
+@pytest.mark.parametrize("line", ["grant nas --tag server", "revoke nas --tag server", "name add files nas"])
+def test_the_mesh_follows_from_the_machine_and_is_printed(admin: Daemon, line: str) -> None:
+    done = typed(admin, line)
     assert done.exit_code == 0
     assert "mesh: home, the only one that has nas" in done.stderr
 

@@ -102,7 +102,7 @@ def _find_provider(context: MeshContext, text: str) -> Member:
 def _check_can_provide(context: MeshContext, member: Member) -> None:
     name = member.record.name
     if member.key in context.directory.past_end:
-        hint = "extend it with `smeg-cli grant --lasts`, or leave it out"
+        hint = "extend it with `smeg-cli grant NODE --lasts DURATION`, or leave it out"
         raise LocalError("bad-argument", f"the access of {name} has ended", hint)
     if published_ports(context.facts.annexes, member.key) is not None:
         message = f"{name} uses userspace networking, so it cannot serve an address"

@@ -162,7 +162,10 @@ def _explain_token(mesh: str, token_id: str, uses: int, expires: int) -> None:
 
 def _explain_access(settings: CliSettings, admission: AdmissionArguments, created: NewToken) -> None:
     if "ends" in created and settings.machine_format is None:
-        report("note", f"the access ends on {local_time(created['ends'])}; `smeg-cli grant --lasts` extends it")
+        report(
+            "note",
+            f"the access ends on {local_time(created['ends'])}; `smeg-cli grant NODE --lasts DURATION` extends it",
+        )
     if "reach" in admission and settings.machine_format is None:
         report_reach(admission["owner"], admission["reach"])
     for warning in (*created["warnings"], *default_role_warnings(admission, created)):

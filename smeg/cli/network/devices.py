@@ -210,7 +210,7 @@ def _report_issued(files: NewFiles, mesh: str, is_renewal: bool) -> None:
         outcome = f"{files['name']} is now in {mesh} as {files['dns_name']}"
     report("done", f"{outcome}, at {files['ipv4']} and {files['address']}")
     if ends := files.get("ends"):
-        report("note", f"the access ends on {local_time(ends)}; `smeg-cli grant --lasts` extends it")
+        report("note", f"the access ends on {local_time(ends)}; `smeg-cli grant NODE --lasts DURATION` extends it")
 
 
 def _choose_qr(*, qr: bool, prints_files: bool, has_private_key: bool, has_spare: bool) -> bool:
