@@ -1,11 +1,9 @@
 """A third party's OpenID provider in a thread. Tests can make it misbehave."""
 
-import json
 import logging
 import secrets
 import warnings
 from copy import copy
-from functools import cache
 from operator import attrgetter
 from threading import Thread
 
@@ -13,12 +11,11 @@ import flask
 from authlib.oauth2 import OAuth2Request
 from authlib.oidc.core import OpenIDCode
 from joserfc import jwt
-from joserfc.jwk import RSAKey
 from werkzeug.serving import make_server
 
 from smeg.util.replacing import replace
 
-with warnings.catch_warnings(record=True):  # It imports a deprecated module of Authlib.
+with warnings.catch_warnings(record=True):  # It uses deprecated parts of Authlib.
     warnings.simplefilter("ignore")
     import oidc_provider_mock
 
@@ -27,17 +24,13 @@ def adapt_to_authlib(patch):
     """The provider was written for an older server side of Authlib. smeg-sso uses only the client side."""
     for name in ("redirect_uri", "data"):
         patch.setattr(OAuth2Request, name, property(attrgetter(f"payload.{name}")), raising=False)
-    patch.setattr(OpenIDCode, "get_client_claims", lambda self, _: {"iss": self.get_jwt_config(None)["iss"]})
-    patch.setattr(OpenIDCode, "resolve_client_private_key", lambda *_: _signing_key())
+    register = OpenIDCode.__call__
 
+    def register_unless_refresh(extension, grant):
+        if grant.GRANT_TYPE != "refresh_token":
+            register(extension, grant)
 
-def _signing_key():
-    return _parse_key(flask.g.oidc_provider_mock_storage.jwk.as_json(is_private=True))
-
-
-@cache
-def _parse_key(text):
-    return RSAKey.import_key(json.loads(text))
+    patch.setattr(OpenIDCode, "__call__", register_unless_refresh)
 
 
 class MockProvider:
@@ -94,7 +87,7 @@ class MockProvider:
         if self.needs_consent and not (old or self._has_consent):
             del answer["refresh_token"]
         if "id_token" in answer and (self.id_claims or self.signing_key):
-            key = _signing_key()
+            key = storage.jwk
             token = jwt.decode(answer["id_token"], key)
             answer["id_token"] = jwt.encode(token.header, token.claims | self.id_claims, self.signing_key or key)
         if self.rotates and old:
