@@ -52,6 +52,7 @@ def test_the_choice_outlasts_the_daemon_and_never_covers_a_mesh_that_was_not_nam
     node.ask("new-mesh", name="later")
     node.stop()
     node.start()
+    wait_for_value("the meshes", lambda: {each["state"] for each in node.meshes().values()}, {"active"}, 10)
     assert "bridges home, lab, work, but not later" in printed(node, "bridge", "list")
 
     printed(node, "bridge", "off", "lab")

@@ -10,8 +10,8 @@ from smeg.acl.entities import ID_LENGTH
 from smeg.errors import LocalError
 from smeg.model.routes.withheld_offers import LABEL as WITHHELD
 from tests.control.route_views import views, why
+from tests.routing_table.exit_meshes import ANY, id_of, mesh_of, policy, switch, used
 from tests.routing_table.routed_meshes import Meshes
-from tests.routing_table.test_exit_chains import ANY, id_of, mesh_of, policy, switch, used
 
 USER = policy(ANY, offer=False)
 
