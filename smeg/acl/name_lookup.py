@@ -86,8 +86,8 @@ class NameLookup:
         prefixes = [str(overlay_prefix(mesh)) for mesh in found]
         self.ids[name] = tuple(prefixes or current_ids)
         if not self.ids[name]:
-            message = f"{name}: this node is in no such mesh; expected one that `smeg-cli list-meshes` shows"
-            self.mistakes.append((line, message))
+            expected = "one that `smeg-cli list-meshes` shows, or a bridged mesh's prefix from `smeg-cli routes`"
+            self.mistakes.append((line, f"{name}: this node is in no such mesh; expected {expected}"))
 
     def _look_up_service(self, name: str, line: int, current_ids: Sequence[str]) -> None:
         """A new service does not take over the rules that were signed for a machine of the same name."""

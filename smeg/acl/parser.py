@@ -43,6 +43,7 @@ VERSION = re.compile(r"# version: ([0-9]{1,15})[ \t]*")
 """The comment with the version that a text belongs to."""
 _SYNTAX = 'YAML; text that contains [ ] { } * & # or ends in : needs "quotes"'
 _NAMES = "a member, a group, tag:NAME, a network such as 192.168.1.0/24, all or internet"
+_EXIT_NODES = "a member, a group, tag:NAME or all"
 _PORTS = "ports such as 443, 8000-8100, 53/udp, ssh or icmp"
 _RULE_KEYS = ("from", "to", "ports", "via")
 _TEST_KEYS = ("from", "to", "port", "reach", "via")
@@ -292,7 +293,7 @@ class RulesParser(YamlReader):
     def _names(self, node: Node, where: str) -> tuple[str, ...]:
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if not nodes:
-            self.add_mistake(line_of(node), where, "is an empty list", _NAMES)
+            self.add_mistake(line_of(node), where, "is an empty list", _EXIT_NODES if where == "via" else _NAMES)
         names = (self._name(where, line_of(item), item) for item in nodes)
         return tuple(dict.fromkeys(name for name in names if name is not None))
 

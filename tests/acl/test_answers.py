@@ -13,6 +13,7 @@ from smeg.commands.rules import ALLOWED
 from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import derived_network
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import mapped_subnet_of
 from smeg.util.replacing import replace
 from tests.acl.offices import offices
@@ -28,7 +29,7 @@ RULES = """allow:
 
 @pytest.fixture(scope="module")
 def world() -> World:
-    world = UntracedWorld(38, 2)
+    world = UntracedWorld(38, 2, routes=RoutePolicy(general=MeshPolicy(bridge=True)))
     world.start()
     world.form()
     admin = world.hosts[0]
@@ -110,6 +111,19 @@ def test_why_asks_the_mesh_that_has_the_address_of_a_bridge(world: World) -> Non
     by_name = why(world, "host2", "host1", "80")
     assert (by_name["mesh"], by_name["allowed"]) == ("demo", True)
     assert "at its address in work, it is refused" in by_name["notes"][0]
+
+
+def test_why_does_not_lead_into_an_isolated_mesh() -> None:
+    world = UntracedWorld(38, 2)
+    world.start()
+    world.form()
+    both = world.hosts[0]
+    both.ask("new-mesh", name="work")
+    both.ask("rules-apply", mesh="demo", text="allow: [{from: host1}]")
+    world.run(2.0)
+    isolated = why(world, "host2", both.dashboard.find("work").address, "22")
+    assert (isolated["allowed"], isolated["reason"]) == (False, "no bridge leads from the mesh of host2 to work")
+    assert why(world, "host2", "host1", "22")["notes"] == []
 
 
 def test_why_answers_for_a_machine_in_a_network_that_is_shared_both_ways() -> None:

@@ -82,6 +82,13 @@ def test_use_and_list_tell_the_exit_in_use_from_idle_and_denied_ones(daemon: Can
     assert ("not allowed" in bern, "standby" in oslo, "in use" in rome) == (True, True, True)
 
 
+def test_an_offline_exit_is_not_on_standby(daemon: CannedDaemon) -> None:
+    prepare(daemon, uses=True, uses_exits=[OSLO, ROME])
+    oslo, rome = daemon.answers["exits"]["exits"]
+    oslo["state"], rome["used"] = "pruned", True
+    assert "standby" not in run(daemon, "exit", "list").stdout
+
+
 def test_a_warning_of_the_test_is_shown(daemon: CannedDaemon) -> None:
     prepare(daemon)
     daemon.answers["exit-check"] = {"works": True, "notes": [{"code": "x", "message": "no names", "hint": "look"}]}

@@ -41,6 +41,10 @@ def test_the_mesh_follows_from_the_machine_and_is_printed(admin: Daemon, line: s
     assert "mesh: home, the only one that has nas" in done.stderr
 
 
+def test_connections_finds_the_mesh_of_the_member_that_it_asks(admin: Daemon) -> None:
+    assert "mesh: home, the only one that has nas" in typed(admin, "connections --on nas").stderr
+
+
 @pytest.mark.parametrize(
     "line",
     [

@@ -6,8 +6,9 @@ from collections import defaultdict
 
 import click
 
+from smeg.cli.mesh_of_machine import mesh_of_machine
 from smeg.cli.output import Cell, ago, coloured, sanitise, show_rows
-from smeg.cli.parameters import NODE, NODE_OR_DEVICE, mesh_argument
+from smeg.cli.parameters import NODE, NODE_OR_DEVICE
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.connections import Breakage, Connections, connections_of
@@ -20,7 +21,7 @@ _COLUMNS: dict[str, Cell[ConnectionRow]] = {
 
 
 @click.command()
-@mesh_argument
+@mesh_of_machine("node")
 @click.option("--on", "node", type=NODE, metavar="NAME", help="Ask this member. Run this on an admin.")
 @click.option("--denied", is_flag=True, help="Leave out what was allowed.")
 @click.option("--from", "source", type=NODE_OR_DEVICE, metavar="NAME", help="Only this machine, address or network.")

@@ -49,7 +49,7 @@ def _show_exits(result: ExitList) -> None:
             usage = "in use"
         elif row["denied"]:
             usage = "not allowed"
-        elif row["node"] in chosen:
+        elif row["node"] in chosen and row["state"] != "pruned":
             usage = "standby"
         else:
             usage = ""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property, partial, reduce
-from ipaddress import IPv6Address
+from ipaddress import IPv6Address, ip_address
 from operator import itemgetter, or_
 
 from actors.control.reports.access.connection_check import ConnectionCheck, find_hosts
@@ -386,6 +386,10 @@ class RulesReport:
         found = find_hosts(self._entities, name)
         return str(found[0].networks[0].network_address) if len(found) == 1 else ""
 
+    def is_bridged_to(self, address: str) -> bool:
+        """Whether a member bridges this mesh to the one with this address."""
+        return any(ip_address(address) in prefix for prefix in bridged_prefixes(self._view.facts))
+
 
 def verdicts_of_meshes(
     reports: Mapping[str, RulesReport], source: str, destination: str, port: str, resolve: Callable[[str], str]
@@ -395,6 +399,7 @@ def verdicts_of_meshes(
     addresses = [address for report in reports.values() if (address := report.address_of(source))]
     by_name: dict[str, Allowed] = {}
     by_address: dict[str, Allowed] = {}
+    isolated: dict[str, Allowed] = {}
     failure = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
     for mesh, report in reports.items():
         try:
@@ -403,11 +408,26 @@ def verdicts_of_meshes(
             if failure.problem.code in ("no-mesh", "unknown-node"):
                 failure = error
             if addresses and len(reports) > 1:
+                bridged = [address for address in addresses if report.is_bridged_to(address)]
                 with suppress(LocalError):  # This mesh may not know the address either.
-                    by_address[mesh] = report.why(addresses[0], destination, port, resolve) | {"from": source}
-    if not by_name and not by_address:
+                    verdict = report.why((bridged or addresses)[0], destination, port, resolve) | {"from": source}
+                    if bridged:
+                        by_address[mesh] = verdict
+                    else:
+                        isolated[mesh] = _without_bridge(verdict)
+
+    # An isolated mesh matters only if no other has the destination.
+    verdicts = (by_name | by_address) or isolated
+    if not verdicts:
         raise failure
-    return by_name | by_address
+    return verdicts
+
+
+def _without_bridge(verdict: Allowed) -> Allowed:
+    reason = f"no bridge leads from the mesh of {verdict['from']} to {verdict['mesh']}"
+    note = "to connect them, run `smeg-cli bridge on` on a machine that is in both"
+    refusal: Allowed = {**verdict, "allowed": False, "line": None, "rule": "", "services": "nothing"}
+    return {**refusal, "reason": reason, "notes": [note]}
 
 
 def combine_verdicts(verdicts: Mapping[str, Allowed], views: Mapping[str, MeshView]) -> Allowed:
