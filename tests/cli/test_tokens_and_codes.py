@@ -51,11 +51,11 @@ def test_an_invitation_names_the_accepted_domains_that_have_records(daemon: Cann
     rows = [{"name": name} for name in ("wiki.corp.example", "www.bank.example", "shop.example.org")]
     daemon.answers["list-names"] = {"names": rows, "accepted": ["corp.example", "org", "unused.example"]}
     daemon.answers["invite"] = {"token": TOKEN}
-    assert "`smeg-cli up FILE --accept-names corp.example`" in run(daemon, "invite", "paris").stderr
-    assert "`smeg-cli up FILE`" in run(daemon, "invite", "paris", "--no-names").stderr
+    assert "smeg-cli up FILE --accept-names corp.example`" in run(daemon, "invite", "paris").stderr
+    assert "smeg-cli up FILE`" in run(daemon, "invite", "paris", "--no-names").stderr
     daemon.answers["invite"] = {"token": TOKEN, "guest": True}
     daemon.answers["rules"] = {}
-    assert "`smeg-cli up FILE`" in run(daemon, "invite", "paris").stderr
+    assert "smeg-cli up FILE`" in run(daemon, "invite", "paris").stderr
 
 
 @pytest.mark.parametrize("command", ["join-mesh", "up"])

@@ -18,7 +18,7 @@ from tests.mesh.changing_requests import REQUESTS, Answer, RequestWorld
 from tests.mesh.worlds import refusal
 
 ABOUT_THE_HOST = {
-    *("reload", "rename", "exit", "share", "unshare", "ipv4", "accept-domain", "decline-domain"),
+    *("reload", "rename", "exit", "bridge", "share", "unshare", "ipv4", "accept-domain", "decline-domain"),
     *("backup", "backup-written", "root-exported", "new-mesh", "accept-loss", "notify-add", "notify-off"),
 }
 """The commands that change no document of an existing mesh. Their actor reads and changes in a single step."""
