@@ -6,11 +6,8 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from actors.mesh.context import MeshContext
 from actors.mesh.member_versions import require_upgraded_members
-from smeg.acl.access import Access
-from smeg.acl.parser import INTERNET
 from smeg.acl.reach import read_reach
-from smeg.acl.reach_binding import BoundReach, bind_reach
-from smeg.acl.signed_rules import rules_of
+from smeg.acl.reach_binding import BoundReach, bind_reach, voided_by_via
 from smeg.errors import LocalError
 from smeg.model.settings import reaches
 from smeg.model.settings.reaches import MAX_ITEMS, ReachItem
@@ -71,9 +68,7 @@ def widened(
 
 def _refuse_internet_beside_via(context: MeshContext, items: Iterable[ReachItem]) -> None:
     """Such an item would allow nothing. Raises `LocalError`."""
-    signed = rules_of(context.facts.settings.rules.setting)
-    destinations = Access(signed.rules, signed.names, ()).leaves(item.destination for item in items)
-    if signed.uses_via and INTERNET in destinations:
+    if voided_by_via(context.facts, items):
         message = "a reach cannot have the internet, because the access rules choose exit nodes with `via`"
         hint = "nothing was changed; add a rule such as {from: user:NAME, to: internet, via: EXIT-NODE} instead"
         raise LocalError("bad-rules", message, hint)

@@ -31,3 +31,9 @@ def denied_exits(facts: MeshFacts, own: NodeKey, needed: Services | None = None)
                 with_ports |= each.exits
         allowed &= with_ports
     return others - keys_of(access, allowed)
+
+
+def allowed_as_exits(facts: MeshFacts, own: NodeKey) -> frozenset[NodeKey]:
+    """The other members through which the rules let `own` reach the internet, whether they offer that or not."""
+    access = effective_rules(facts).access([*(member_entity(facts, key) for key in facts.members), INTERNET_ENTITY])
+    return keys_of(access, allowed_exits(access, access.member_indexes[own])) - {own}

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 import orjson
 
 from smeg.acl.absent_hosts import with_absent_hosts
+from smeg.acl.access import Access
 from smeg.acl.entities import Entity, as_network, host_name_resolver, known_entities, service_names
+from smeg.acl.parser import INTERNET
 from smeg.acl.reach import Reach, services_of
 from smeg.acl.services import format_services, intersection, read_service, without
 from smeg.acl.signed_rules import NO_RULES, CheckedRules, SignedRules, check, rules_of
@@ -17,9 +19,10 @@ from smeg.acl.users import owner_ids
 from smeg.crdt.inventory import Inventory
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.errors import LocalError, Problem
+from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.dns_records import SubnetHost
 from smeg.model.settings.owners import owner_of
-from smeg.model.settings.reaches import ReachItem
+from smeg.model.settings.reaches import ReachItem, as_texts
 from smeg.util.replacing import replace
 
 _MESH = "mesh:"
@@ -30,6 +33,20 @@ _HINT = "nothing was changed; check --reach"
 class BoundReach(NamedTuple):
     items: frozenset[ReachItem]
     warnings: list[Problem]
+
+
+def voided_by_via(facts: MeshFacts, items: Iterable[ReachItem]) -> list[str]:
+    """The texts of the items with the internet, if the rules use `via`. No reach gives the internet then."""
+    signed = rules_of(facts.settings.rules.setting)
+    if not signed.uses_via:
+        return []
+    access = Access(signed.rules, signed.names, ())
+    return as_texts(item for item in items if INTERNET in access.leaves([item.destination]))
+
+
+def voided_reaches(facts: MeshFacts) -> list[str]:
+    """`voided_by_via` for the reaches of all people."""
+    return voided_by_via(facts, frozenset[ReachItem]().union(*facts.settings.reaches.values()))
 
 
 def bind_reach(inventory: Inventory, owner_id: str, wanted: Sequence[Reach], meshes: Mapping[str, str]) -> BoundReach:

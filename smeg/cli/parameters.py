@@ -11,6 +11,7 @@ from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial, wraps
 from pathlib import Path
+from shlex import quote
 from typing import Any, cast
 
 import click
@@ -263,8 +264,15 @@ def explaining_surplus_word(word: str) -> Iterator[None]:
         yield
     except LocalError as error:
         context = click.get_current_context()
-        if error.problem.code != "unknown-mesh" or len(_arguments(context)) == 1:
+        if error.problem.code != "unknown-mesh":
             raise
+        if len(_arguments(context)) == 1:
+            on = next((each for each in context.command.params if "--on" in each.opts), None)
+            if on is None or context.params[str(on.name)] is not None:
+                raise
+            command = f"smeg-cli {context.command_path.partition(' ')[2]} --on {quote(word)}"
+            message = f"{word!r} was read as MESH, but this node has no such mesh"
+            raise LocalError(error.problem.code, message, f"for a machine, run `{command}`") from None
         given = [each for each in _arguments(context)[1:] if context.params[str(each.name)] is not None]
         message = f"{_takes(context, given)}, so {word!r} was read as MESH, but this node has no such mesh"
         raise LocalError(error.problem.code, message, error.problem.hint) from None

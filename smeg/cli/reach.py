@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
+
 import click
 
 from smeg.cli.program import report
@@ -16,3 +18,8 @@ ignored_yes_option = click.option("--yes", is_flag=True, hidden=True, expose_val
 
 def report_reach(owner: str | None, reach: list[str]) -> None:
     report("note", f"the guest {owner} may reach {' and '.join(reach)}")
+
+
+def reach_text(reach: Iterable[str], void: Collection[str]) -> str:
+    """`void` are the destinations whose internet access the rules have ended."""
+    return ", ".join(f"{each} (no internet: the rules use `via`)" if each in void else each for each in reach)

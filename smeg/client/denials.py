@@ -1,16 +1,19 @@
-"""Says when the access rules (ACL) block this node's packets on a path that `why` has traced, and how to allow them."""
+"""Says when the access rules (ACL) block a path that `why` has traced, or a device's internet, and how to allow it."""
 
 from __future__ import annotations
 
 from smeg.client.granting import hint_with_admins
+from smeg.client.polling import poll_for
 from smeg.commands.declaration import Ask
 from smeg.commands.routes import Trace
-from smeg.commands.rules import ALLOWED, Allowed
-from smeg.errors import Problem, suppress_codes
+from smeg.commands.rules import ALLOWED, RULES, Allowed
+from smeg.errors import Problem, SmegError, suppress_codes
 
 _NO_VERDICT_CODES = ("unknown-node", "ambiguous-node", "documents-lost")
 """The error codes with which the daemon says that it cannot evaluate the access rules for an address."""
 _ANY_PORT = ""
+_NEW_DEVICE_SECONDS = 5.0
+"""How long this node may take to learn of a device that another peer has just added."""
 
 
 def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
@@ -43,6 +46,31 @@ def denial_of_everything(ask: Ask, path: Trace) -> Problem | None:
     return Problem(
         "denied", "; ".join((message, *details)), "" if has_other_cause else hint_with_admins(ask, mesh, hint)
     )
+
+
+def denial_of_internet(ask: Ask, mesh: str, name: str, address: str) -> Problem | None:
+    """The problem if the access rules leave a new device without internet, or this node cannot tell."""
+    check = f"check with `smeg-cli why {name} internet`"
+    try:
+        has_rules = ask(RULES({"mesh": mesh}))["text"] is not None
+        verdict = _internet_verdict(ask, address) if has_rules else None
+    except SmegError as error:  # No reason to withhold the file.
+        message = f"cannot tell whether the access rules allow {name} the internet: {error.problem.message}"
+        return Problem(error.problem.code, message, check)
+
+    if verdict is None or verdict["allowed"]:
+        return None
+    reason = verdict["reason"] or "no access rule allows it"
+    message = f"{name} has no internet while its tunnel is on, because {reason}"
+    return Problem("denied", message, f"change its tags, its peer or the rules, and {check}")
+
+
+def _internet_verdict(ask: Ask, address: str) -> Allowed:
+    call = ALLOWED({"source": address, "destination": "internet", "port": _ANY_PORT})
+    for _ in poll_for(_NEW_DEVICE_SECONDS):
+        with suppress_codes("unknown-node"):
+            return ask(call)
+    return ask(call)
 
 
 def _refusal(ask: Ask, path: Trace, port: str) -> Allowed | None:

@@ -14,6 +14,7 @@ from contextlib import contextmanager, suppress
 from ipaddress import IPv6Address, ip_address
 from typing import NotRequired
 
+from smeg.client.denials import denial_of_internet
 from smeg.client.device_file_names import SPARE_SUFFIX, file_name
 from smeg.client.device_peers import DevicePeer, choose_peer
 from smeg.client.device_plan import FilePlan, plan_files
@@ -113,6 +114,7 @@ def new_device(
     warn: Callable[[list[str]], None] = lambda warnings: None,
     lasts: int | None = None,
     reach: list[str] | None = None,
+    awaits_tags: bool = False,
 ) -> Iterator[NewFiles]:
     """Add or `renew` a device, and yield its config files. Without `public_key`, the files hold the only copy of a new
     private key, so a new device is removed again if the `with` block raises.
@@ -121,6 +123,7 @@ def new_device(
     `lasts` is an expiry that an admin can extend, in seconds.
     `reach` is added to that of the owner after the `with` block. A guest's file routes the subnets in her reach, or a
     warning says why it cannot.
+    `awaits_tags` says that the `with` block tags the device, so that the access rules cannot be checked before.
     """
     mesh = options["mesh"]
     if lasts:
@@ -162,6 +165,10 @@ def new_device(
             await_guest_tag(peer, mesh, added["name"])
             if not renew:
                 _add_remarks(files, map(problem_row, await_guests_left_out(ask, mesh)))
+        gets_internet_by_reach = checked["uses_exit"]  # The reach is signed only after the file is delivered.
+        if plan.uses_exit and not gets_internet_by_reach and not awaits_tags:
+            denial = denial_of_internet(ask, mesh, added["name"], added["address"])
+            _add_remarks(files, [problem_row(denial)] if denial else [])
         if reach:  # The device's name may have made a destination ambiguous.
             check_newcomer(ask, newcomer)
         yield files

@@ -39,6 +39,8 @@ class UsedExits(Changed):
     """The names of the exit nodes that this host may use."""
     used: list[str]
     """The names of those that carry its traffic now."""
+    standby: list[str]
+    """The names of the others that are online."""
     or_direct: bool  # Whether the kill switch is off.
     local_names: bool  # Whether queries to the LAN's DNS server bypass the exit node.
     exceptions: list[str]
@@ -89,9 +91,12 @@ def use_exit(
     after = ask(EXITS({}))
     in_force = after["exceptions"] if exceptions else []  # The daemon has replaced the names of users with their ids.
     names = {row["name"] for row in chosen}
+    used = names & {row["name"] for row in after["exits"] if row["used"]}
+    online = names & {row["name"] for row in after["exits"] if row["state"] != "pruned"}
     return {
         "exits": sorted(names),
-        "used": sorted(names & {row["name"] for row in after["exits"] if row["used"]}),
+        "used": sorted(used),
+        "standby": sorted(online - used),
         "or_direct": or_direct,
         "local_names": local_names,
         "exceptions": in_force,

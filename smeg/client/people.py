@@ -47,6 +47,8 @@ class PersonRow(TypedDict):
     """The machines that were admins while this person owned them, and still are."""
     reach: list[str]
     """The destinations to which her guest machines may connect, besides those that rules give them."""
+    void_reach: list[str]
+    """Those in `reach` that do not give the internet although they name it, as the rules use `via`."""
 
 
 class People(TypedDict):
@@ -103,6 +105,7 @@ def list_people(ask: Ask, mesh: str) -> People:
             "next_expiry": min((ends for ends in expiries if ends and ends > now), default=None),
             "admin_roles": roles[id_],
             "reach": reaches.get(id_, []),
+            "void_reach": [each for each in reaches.get(id_, []) if each in listed["void_reach"]],
         }
 
     rows = [row(id_, name) for id_, name in names.items()]

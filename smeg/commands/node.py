@@ -48,6 +48,8 @@ class DaemonPrivileges(TypedDict):
 class ExitStatus(TypedDict):
     chosen: list[str]
     """The names of the exit nodes that this node is set to use."""
+    uses_any: bool
+    """Whether this node is set to use any exit node. Then `chosen` has those that it may use now."""
     used: list[str]
     """The names of the exit nodes to which this node routes its internet traffic now."""
     paused_until: int | None

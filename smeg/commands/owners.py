@@ -70,6 +70,8 @@ class OwnedMachines(TypedDict):
     """With `departed`: the admin roles of machines that this person owned, and that have joined again without her."""
     reaches: list[OwnedReach]
     """With `departed`: each reach that is not empty, also of a person who has no machine any more."""
+    void_reach: list[str]
+    """The destinations of reaches that do not give the internet although they name it, as the rules use `via`."""
 
 
 OWNED_MACHINES = Command(

@@ -72,6 +72,8 @@ class RulesInForce(TypedDict):
     """Whether the mesh has or awaits a guest, so that its members filter even without rules."""
     reaches: dict[str, list[str]]
     """By owner id, the destinations that this person's guest machines reach, whatever the rules say."""
+    void_reach: list[str]
+    """The destinations of reaches that do not give the internet although they name it, as the rules use `via`."""
     ignoring_via: list[str]
     """If the rules use `via`, the members with 1.9.0. They may choose an exit node that refuses them."""
 

@@ -76,6 +76,8 @@ EXIT_FORBIDDEN = ProblemKind(
     "an admin can add `{rule}` with `smeg-cli rules edit {mesh}`{way_out}",
     explains=(EXIT_UNAVAILABLE, EXIT_NO_RESOLVER),
     other_exit="choose an allowed exit node with `smeg-cli exit use {name}`{way_out}",
+    not_offered="the rules allow only {names}, where no exit node is offered now: run `smeg-cli exit offer` "
+    "there{way_out}",
     guest="an admin can run `smeg-cli grant --owner {owner} --reach {reach}`{way_out}",
 )
 RESOLVER_LINK_LOCAL = ProblemKind(
@@ -107,7 +109,7 @@ EXIT_PAUSED = ProblemKind(
     "exit-paused",
     Severity.NOTE,
     Scope.PRIVATE,
-    "Internet traffic leaves directly until the time of `smeg-cli exit off --for` is over.",
+    "Internet traffic leaves directly during the pause of `smeg-cli exit off --for TIME`.",
     "to end the pause now, run `smeg-cli exit use` as you did before",
 )
 EXIT_EXCEPTION_REFUSED = ProblemKind(

@@ -59,6 +59,7 @@ def test_status_in_a_pipe_keeps_its_first_lines_and_its_table(daemon: CannedDaem
     [
         (None, "none\n"),
         ({**USED, "used": []}, "none is available; set to use lyon\n"),
+        ({**USED, "used": [], "uses_any": True}, "none is available; set to use any allowed exit node (now lyon)\n"),
         ({**USED, "used": [], "paused_until": 1_800_000_000}, "paused until 2027-01-1"),
     ],
 )

@@ -87,6 +87,7 @@ def test_an_offline_exit_is_not_on_standby(daemon: CannedDaemon) -> None:
     oslo, rome = daemon.answers["exits"]["exits"]
     oslo["state"], rome["used"] = "pruned", True
     assert "standby" not in run(daemon, "exit", "list").stdout
+    assert "standby" not in run(daemon, "exit", "use").stderr
 
 
 def test_a_warning_of_the_test_is_shown(daemon: CannedDaemon) -> None:
@@ -198,3 +199,18 @@ def test_a_machine_without_a_mesh_is_not_told_to_set_up_an_exit_node(daemon: Can
     assert "not in a mesh" in said
     assert "exit offer" not in said
     assert ("`smeg-cli exit off`" in said) is uses
+
+
+@pytest.mark.parametrize(
+    ("state", "blamed"),
+    [({"uses": True}, "the kill switch blocks"), ({"uses": True, "or_direct": True}, "resolver fails")],
+)
+def test_why_blames_no_member_for_a_public_name_that_cannot_be_looked_up(
+    daemon: CannedDaemon, state: dict[str, Any], blamed: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("smeg.client.outside_names.addresses_of", lambda name: None)
+    prepare(daemon, **state)
+    daemon.answers["why"] = Problem("unknown-node", "no member is called that", "`smeg-cli members` lists them")
+    said = run(daemon, "why", "www.example.org").stderr
+    assert blamed in said
+    assert "member" not in said

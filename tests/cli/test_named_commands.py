@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import click
 import pytest
 from click.testing import CliRunner
 
@@ -49,6 +50,16 @@ def text_of(node: ast.AST) -> str:
     return ""
 
 
+def lacks_last_value(words: list[str]) -> bool:
+    """Whether a call of smeg-cli ends with an option that needs a value."""
+    command: click.Command = cli
+    for word in words:
+        if isinstance(command, click.Group):
+            command = command.get_command(click.Context(command), word) or command
+    options = (each for each in command.params if isinstance(each, click.Option) and not each.is_flag)
+    return any(words[-1] in each.opts for each in options if words)
+
+
 @pytest.mark.slow
 def test_commands_and_pages_in_messages_and_help_texts_exist() -> None:
     wrong, pages = [], set()
@@ -72,6 +83,8 @@ def test_commands_and_pages_in_messages_and_help_texts_exist() -> None:
             for program, words in calls("\n".join(re.findall(r"`([^`]+)`", text))):
                 if problem := mistake(program, words):
                     wrong.append(f"{file.relative_to(ROOT)}: {program} {' '.join(words)}: {problem}")
+                elif program == "smeg-cli" and each not in docstrings and lacks_last_value(words):
+                    wrong.append(f"{file.relative_to(ROOT)}: {program} {' '.join(words)}: lacks a value")
     assert wrong == []
     assert pages >= {"dns", "configuration", "scenarios"}
     shown = {page: CliRunner().invoke(cli, ["manual", page]).stdout for page in pages}

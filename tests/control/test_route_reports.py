@@ -40,6 +40,14 @@ def test_why_names_every_bridge_and_every_mesh_on_the_way() -> None:
     assert walk(answer) == [("a", "here", "ab"), ("b", "ab", "bc"), ("c", "bc", "cd"), ("d", "cd", to)]
 
 
+def test_why_says_that_it_cannot_see_the_rules_of_a_far_mesh() -> None:
+    world = chain()
+    to = str(world.daemons["four"].address(world["d"]))
+    assert "rules of d may block this path" in str(why(world, "bc", to, BRIDGE)["notes"])
+    near = str(world.daemons["cd"].address(world["c"]))
+    assert not why(world, "bc", near, BRIDGE)["notes"]
+
+
 def test_why_of_a_bridge_begins_in_the_mesh_that_is_nearer() -> None:
     world = chain()
     to = str(world.daemons["four"].address(world["d"]))

@@ -86,6 +86,7 @@ def test_it_says_what_stands_in_the_way(node: Daemon) -> None:
     assert "lab home what the rules of home allow" in said
     assert "work home nothing: no rule" in said
     assert '{from: "mesh:work", to: MACHINE} with `smeg-cli rules edit home`' in said
+    assert "leaves out meshes beyond further bridges" in said
 
     node.configure(meshes={"lab": {"exportRoutes": ["!fd00::/8"]}})
     node.ask("reload")

@@ -70,6 +70,7 @@ def test_mesh_is_needed_if_the_machine_does_not_tell_or_too_much_is_at_stake(adm
         ("grant nas --owner ada --reach nas", "`grant` takes no machine with these options"),
         ("forget nas --dead-for 7d", "`forget` takes no machine with these options"),
         ("set-service http https --port 80", "`set-service` takes one NAME"),
+        ("connections nas", "--on nas`"),
         ("name add wiki nas laptop", "`name add` takes one NAME and one machine"),
     ],
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from actors.control.reports.routes.denied_exits import present_denials, require_allowed_exit
-from actors.control.reports.routes.exits import exit_list
+from actors.control.reports.routes.exits import exit_list, exit_status
 from smeg.acl.entities import ID_LENGTH
 from smeg.errors import LocalError
 from smeg.model.routes.withheld_offers import LABEL as WITHHELD
@@ -79,3 +79,24 @@ def test_an_exit_without_dns_needs_local_names() -> None:
     check_use(world, local_names=True)
     with pytest.raises(LocalError, match="DNS queries"):
         check_use(world)
+
+
+@pytest.mark.parametrize(
+    ("rule", "way_out"),
+    [("via: public", "allow only public, where no exit node is offered now"), ("via: tag:nobody", "via: EXIT-NODE}")],
+)
+def test_no_rule_is_suggested_for_an_exit_that_is_kept_for_others(rule: str, way_out: str) -> None:
+    world = mesh_with(f"to: internet, {rule}")
+    switch(world, public=policy(offer=False))
+    with pytest.raises(LocalError) as refusal:
+        check_use(world)
+    assert way_out in refusal.value.problem.hint
+    assert "office" not in refusal.value.problem.hint
+
+
+def test_status_tells_the_only_allowed_exit_from_a_named_one() -> None:
+    world = mesh_with("to: internet, via: public")
+    laptop = world.daemons["laptop"]
+    for choice, uses_any in ((USER, True), (policy("public", offer=False), False)):
+        status = exit_status(views(world, laptop).values(), laptop.key, choice)
+        assert (status["chosen"], status["uses_any"]) == (["public"], uses_any)

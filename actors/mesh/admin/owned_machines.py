@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import MeshContext
+from smeg.acl.reach_binding import voided_reaches
 from smeg.commands.owners import (
     OWNED_MACHINES,
     ExpiryGrant,
@@ -29,10 +30,11 @@ def owned_machines(context: MeshContext, arguments: OwnedMachinesRequest) -> Cha
     wanted = arguments.get("owner")
     rows = _rows(context, wanted, arguments.get("departed", False))
     machines = sorted(rows, key=lambda row: (row["name"], row["id"]))
-    response = OwnedMachines(machines=machines, tokens=[], admin_roles=[], reaches=[])
+    response = OwnedMachines(machines=machines, tokens=[], admin_roles=[], reaches=[], void_reach=[])
     if arguments.get("departed"):
         response["admin_roles"] = [row for row in _former_owners_roles(inventory) if wanted in (None, row["owner_id"])]
         response["reaches"] = [row for row in _reach_rows(inventory) if wanted in (None, row["owner_id"])]
+        response["void_reach"] = voided_reaches(inventory.facts)
     if arguments.get("tokens"):
         response["tokens"] = [row for row in _token_rows(context) if wanted in (None, row["owner_id"])]
     return Change(response=response)

@@ -148,7 +148,8 @@ def _highest_free_subnet(facts: MeshFacts) -> IPv4Network:
         if not any(map(subnet.overlaps, in_use)):
             return subnet
     message = f"all mapped subnets in {facts.network} are in use, and services need one"
-    raise LocalError("too-many-names", message, "stop sharing a subnet, or move it with `smeg-cli share --as`")
+    hint = "stop sharing a subnet, or move it with `smeg-cli share NETWORK --as MAPPED-NETWORK`"
+    raise LocalError("too-many-names", message, hint)
 
 
 def _all_shares(facts: MeshFacts) -> Iterator[Share]:

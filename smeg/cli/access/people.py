@@ -8,6 +8,7 @@ from smeg.cli.expiry_parameters import LASTS
 from smeg.cli.output import local_time, show_table
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, with_settings
+from smeg.cli.reach import reach_text
 from smeg.cli.settings import CliSettings
 from smeg.client.owners import access_of
 from smeg.client.people import ExtendedOwner, People, PersonRow, extend_access, list_people
@@ -45,7 +46,7 @@ def _cells(person: PersonRow) -> tuple[str, ...]:
         ", ".join(person["tags"]),
         local_time(person["next_expiry"]),
         "yes" if person["signs_in"] else "no",
-        ", ".join(person["reach"]),
+        reach_text(person["reach"], person["void_reach"]),
     )
 
 

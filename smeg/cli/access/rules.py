@@ -29,6 +29,7 @@ from smeg.cli.access.rules_preview import (
 from smeg.cli.output import print_labelled, sanitise, show_rows
 from smeg.cli.parameters import Duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
+from smeg.cli.reach import reach_text
 from smeg.cli.settings import CliSettings
 from smeg.client.connections import breakage
 from smeg.client.granting import not_an_admin
@@ -447,7 +448,8 @@ def _show_lagging(result: RulesInForce) -> None:
 
 def _show_guests(result: RulesInForce) -> None:
     for owner, reach in result["reaches"].items():
-        print_labelled("note", f"the guest machines of {owner.removeprefix(NAMED)} reach {', '.join(reach)}", "cyan")
+        destinations = reach_text(reach, result["void_reach"])
+        print_labelled("note", f"the guest machines of {owner.removeprefix(NAMED)} reach {destinations}", "cyan")
     unconfirmed = [row["name"] for row in result["members"] if row["has_tunnels"] and not row["lists_addresses"]]
     if result["limits_guests"] and unconfirmed:
         note = f"these members have not confirmed that they leave guests out: {first_few(unconfirmed)}"

@@ -64,13 +64,14 @@ def _explain_access(settings: CliSettings, source: str | None, destination: str,
         connection: Connection = {"source": source, "destination": to, "port": port}
         return probe_port(settings.ask, connection, settings.ask(ALLOWED(connection)))
 
-    result, notes = by_name_or_its_address(check, destination)
+    result, notes = by_name_or_its_address(settings.ask, check, destination)
     result["notes"] = [*notes, *result["notes"]]
     settings.show(result, _show_port_test)
 
 
 def _explain_path(settings: CliSettings, destination: str) -> None:
-    path, notes = by_name_or_its_address(lambda to: settings.ask(WHY({"destination": to})), destination)
+    ask = settings.ask
+    path, notes = by_name_or_its_address(ask, lambda to: ask(WHY({"destination": to})), destination)
     path["notes"] = [*notes, *path["notes"]]
     denial = denial_of_everything(settings.ask, path)
     if settings.machine_format is not None:

@@ -208,7 +208,10 @@ def _exit_text(exit_: ExitStatus | None) -> str:
         return f"paused until {local_time(exit_['paused_until'])}"
     if exit_["used"]:
         return ", ".join(exit_["used"])
-    return f"none is available; set to use {', '.join(exit_['chosen']) or 'any exit node'}"
+    names = ", ".join(exit_["chosen"])
+    if names and exit_["uses_any"]:
+        return f"none is available; set to use any allowed exit node (now {names})"
+    return f"none is available; set to use {names or 'any exit node'}"
 
 
 def _daemon_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:

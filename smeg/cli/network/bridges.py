@@ -108,11 +108,12 @@ def _show_directions(result: BridgeList) -> None:
     show_rows(result["directions"], {"FROM": source, "TO": destination, "REACHES": reach})
     for problem in result["problems"]:
         report_with_hint("warning", problem)
-    for row in result["directions"]:
-        if row["state"] != "denied":
-            continue
+    denied = [row for row in result["directions"] if row["state"] == "denied"]
+    for row in denied:
         # Only an admin who is in both meshes can sign `mesh:NAME`. Any admin can sign the prefix.
         is_admin = row["destination"]["admin"]
         name = f"mesh:{source(row)}" if is_admin and source(row) == row["source"]["name"] else row["source"]["prefix"]
         command = f"`smeg-cli rules edit {destination(row)}`" + ("" if is_admin else " on an admin of that mesh")
         report("hint", f'to allow {source(row)}, add a rule like {{from: "{name}", to: MACHINE}} with {command}')
+    if denied:
+        report("note", "such a rule leaves out meshes beyond further bridges; `smeg-cli routes` shows their prefixes")

@@ -98,16 +98,16 @@ def use(
     and the setting stays. If the access rules forbid it, nothing changes.
     """
     result = use_exit(settings.ask, node, or_direct, local_names, settings.timeout_or(EXIT_CHECK_SECONDS), exceptions)
-    settings.show({**result, "undo": _UNDO_USE}, lambda _: _show_used(settings, result))
+    settings.show({**result, "undo": _UNDO_USE}, lambda _: _show_used(settings, result, node))
     return UNHEALTHY if result["works"] is False else 0
 
 
-def _show_used(settings: CliSettings, result: UsedExits) -> None:
-    names = " and ".join(result["exits"])
+def _show_used(settings: CliSettings, result: UsedExits, node: str | None) -> None:
+    names = " and ".join(result["exits"]) if node else "any allowed exit node"
     if result["problem"] is None:
         used = result["used"] or result["exits"]  # Without interfaces, the test does not wait for a route.
         report("done", f"traffic to the internet goes through {' and '.join(used)}")
-        if idle := [name for name in result["exits"] if name not in used]:
+        if idle := [name for name in result["standby"] if name not in used]:
             report("note", f"on standby: {', '.join(idle)}")
     else:
         report_error(Problem(**result["problem"]))

@@ -51,20 +51,23 @@ def postpone_forwards(values: dict[str, object]) -> Sequence[LocalForward] | Non
 
 def save_forwards(settings: CliSettings, mesh: str, forwards: Sequence[LocalForward]) -> bool:
     """Save members by their long names, which the host's resolver cannot capture. Returns whether anything changed."""
-    hosts = dict.fromkeys(each.to.host for each in forwards)
-    long_names = {host: _long_name(settings.ask, mesh, host) for host in hosts}
+    by_host = {each.to.host: each for each in forwards}
+    long_names = {host: _long_name(settings.ask, mesh, forward) for host, forward in by_host.items()}
     saved = tuple(LocalForward(each.local_port, Endpoint(long_names[each.to.host], each.to.port)) for each in forwards)
     return reconfigure(settings, {"localForward": saved})
 
 
-def _long_name(ask: Ask, mesh: str, host: str) -> str:
+def _long_name(ask: Ask, mesh: str, forward: LocalForward) -> str:
+    host = forward.to.host
     if not is_label(host) or host == "localhost":
         return host
 
     names = list(_names_in_meshes(ask, host))
     if len(names) > 1:
         message = f"this machine is in {mesh}, but the forwards were not saved: {host} could be {' or '.join(names)}"
-        raise LocalError("ambiguous-node", message, "run `smeg-cli up --forward` with one of these names")
+        example = LocalForward(forward.local_port, Endpoint(names[0], forward.to.port))
+        hint = f"repeat all forwards with one of these names, as in `smeg-cli up --forward {example}`"
+        raise LocalError("ambiguous-node", message, hint)
     if not names:
         report("warning", f"no member is called {host}, so this host's resolver is asked first for each connection")
         return host

@@ -29,6 +29,7 @@ from smeg.acl.lockout import Incoming, would_block
 from smeg.acl.name_lookup import Diagnostics
 from smeg.acl.owner_access import reached_by_owners
 from smeg.acl.parser import INTERNET, read
+from smeg.acl.reach_binding import voided_reaches
 from smeg.acl.rebinding import stale_names
 from smeg.acl.signed_rules import NO_RULES, SignedRules, check_proposal, rules_of
 from smeg.acl.signed_rules import CheckedRules as Proposal
@@ -117,6 +118,7 @@ class RulesReport:
             "default_text": rules_from((NON_GUESTS, *map(str, bridged_prefixes(facts)))),
             "limits_guests": facts.expects_guests,
             "reaches": {owner: as_texts(items) for owner, items in sorted(facts.settings.reaches.items())},
+            "void_reach": voided_reaches(facts),
             "ignoring_via": self._members_with_1_9() if signed.uses_via else [],
         }
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 
 from actors.control.reports.routes.exits import chosen_exits, exit_nodes, exits_in_use
 from actors.control.reports.shared.mesh_view import MeshView
-from smeg.acl.denied_exits import denied_exits
+from smeg.acl.denied_exits import allowed_as_exits, denied_exits
 from smeg.acl.effective_rules import effective_rules
 from smeg.acl.services import read_service
 from smeg.commands.exits import UseExitRequest
@@ -57,7 +57,8 @@ def denials(exits: Exits, own: NodeKey, needs_dns: bool, way_out: str = _TURN_OF
 
 def _denial(view: MeshView, own: NodeKey, keys: list[NodeKey], alternatives: list[NodeKey], way_out: str) -> Problem:
     facts = view.facts
-    lacks_only_dns = not denied_exits(facts, own).issuperset(keys)
+    without_dns = sorted(set(keys) - denied_exits(facts, own))
+    lacks_only_dns = bool(without_dns)
     denied = "DNS queries to the internet" if lacks_only_dns else "internet access"
     uses_via = effective_rules(facts).signed.uses_via
     if uses_via:
@@ -75,7 +76,13 @@ def _denial(view: MeshView, own: NodeKey, keys: list[NodeKey], alternatives: lis
     message = f"the access rules of {view.name} deny this node {denied}"
     if alternatives:
         return EXIT_FORBIDDEN.problem(message, "other_exit", name=view.display_name(alternatives[0]), way_out=way_out)
-    via = f", via: {view.display_name(keys[0])}" if uses_via else ""
+    if uses_via and not lacks_only_dns and (idle := allowed_as_exits(facts, own) - set(exit_nodes(view))):
+        names = first_few(sorted(map(view.display_name, idle)))
+        return EXIT_FORBIDDEN.problem(message, "not_offered", names=names, way_out=way_out)
+
+    # The rules keep a denied exit node for others on purpose, so only an admin can choose one.
+    exit_name = view.display_name(without_dns[0]) if lacks_only_dns else "EXIT-NODE"
+    via = f", via: {exit_name}" if uses_via else ""
     ports = ", ports: dns" if lacks_only_dns else ""
     rule = f"{{from: {view.display_name(own)}, to: internet{via}{ports}}}"
     return view.with_admin_hint(EXIT_FORBIDDEN.problem(message, mesh=view.name, rule=rule, way_out=way_out))

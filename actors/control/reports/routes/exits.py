@@ -58,6 +58,7 @@ def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) 
         return None
     return {
         "chosen": sorted({name for view in views for name in chosen_exit_names(view, own, policy)}),
+        "uses_any": not any(policy.of(view.id, view.name).exit for view in views),
         "used": sorted({view.display_name(key) for view in views for key in exits_in_use(view)}),
         "paused_until": policy.paused_until or None,
         "exceptions": policy.exit_exceptions.texts(),

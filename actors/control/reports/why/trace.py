@@ -234,7 +234,14 @@ class Tracer:
     def _with_notes(self, trace: Trace, to: Address) -> Trace:
         notes = last_resort_notes(subnet_routers_for(self._views.values(), to))[:MAX_NOTES]
         notes += self._excepted_user_notes(to)
+        notes += self._far_mesh_notes(trace["steps"])
         return {**trace, "notes": [*notes, *trace["notes"], *self._relay_notes(trace["steps"])]}
+
+    def _far_mesh_notes(self, steps: list[Step]) -> Iterator[str]:
+        """Only a mesh's members have its rules."""
+        meshes = [step["mesh"] for step in steps if step["mesh"] != _OUTSIDE_MESH]
+        if meshes and all(view.name != meshes[-1] for view in self._views.values()):
+            yield f"the access rules of {meshes[-1]} may block this path; only members of that mesh can see them"
 
     def _relay_notes(self, steps: list[Step]) -> Iterator[str]:
         """The bans and the pause of this client, if the first step leads to its relay."""
