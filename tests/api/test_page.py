@@ -199,7 +199,7 @@ def test_an_error_after_an_eviction_is_shown(browser: Browser, bare: Page) -> No
             request: async () => ({ tunnels: ["key"] }),
             get: async (path) => (path.includes("losses") ? { losses: [] } : Promise.reject(new Error("no daemon"))),
           };
-          const node = { id: "n", name: "lyon", first: { node: "n" } };
+          const node = { id: "n", name: "lyon", first: { node: "n" }, rows: new Map() };
           const messages = [];
           evict(client, { meshesOf: () => [{ id: "m" }] }, node, (message) => messages.push(message));
           document.querySelector("dialog [name=name]").value = "lyon";

@@ -42,9 +42,18 @@ def settings(host):
     return {command: queries[command](query, arguments) for command, arguments in homelab.KNOWN}
 
 
+def without_service_copies(answers):
+    """1.9.0 also showed the address of a service among the permissions of its providers."""
+    copies = {f"{each['address']}/32" for each in answers["shares"]["service_addresses"]}
+    shown = deepcopy(answers)
+    for rights in (row["rights"] for row in shown["members"]["members"]):
+        rights["prefixes"] = [prefix for prefix in rights["prefixes"] if prefix not in copies]
+    return shown
+
+
 def check_settings(hosts, recorded):
     for name, before in recorded["settings"].items():
-        assert homelab.lasting(settings(hosts[name])) == homelab.lasting(before), name
+        assert homelab.lasting(settings(hosts[name])) == homelab.lasting(without_service_copies(before)), name
     assert all(recorded["names"].values())
     assert {question: hosts["hub"].answer(*question.split()) for question in recorded["names"]} == recorded["names"]
 
