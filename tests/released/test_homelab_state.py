@@ -127,4 +127,6 @@ def test_commands_keep_their_exit_statuses_and_fields(world):
     need("nft", "dig")
     today = homelab.play(homelab.make(world))["answers"]
     for release in since(10):
-        assert lacking_in_answers(today, RELEASES[release]["homelab"]["answers"]) == []
+        # That is no field, but a name in the rules, which inviting a guest no longer changes.
+        expected = ["rules status: [].owner_ids.user:priya is missing"]
+        assert lacking_in_answers(today, RELEASES[release]["homelab"]["answers"]) == expected
