@@ -115,6 +115,10 @@ def service_names(entities: Iterable[Entity]) -> set[str]:
 
 def known_entities(facts: MeshFacts) -> tuple[Entity, ...]:
     """All entities of a mesh, and the internet. Equal documents give equal entities on all nodes."""
+    return facts.derive(_all_entities)
+
+
+def _all_entities(facts: MeshFacts) -> tuple[Entity, ...]:
     known = KnownEntities(facts.mesh)
     known.update(facts)
     return (*(known.of_members[key] for key in facts.members), *known.others)
@@ -166,12 +170,12 @@ def _advertisers(facts: MeshFacts) -> Annexes:
 
 def _member(facts: MeshFacts, key: NodeKey, mesh_networks: tuple[Network, ...]) -> Entity:
     member = facts.members[key]
-    addresses: list[Network] = [IPv6Network(member.address)]
+    addresses: list[Network] = [IPv6Network(int(member.address))]  # An address would be parsed from its text.
     rotated_key = member.certified.former
     if rotated_key is not None and rotated_key.until > facts.wall:
         addresses.append(IPv6Network(overlay_address(facts.mesh, rotated_key.wireguard)))
     if host_number := facts.numbers.kept.get(key):
-        addresses.append(IPv4Network(facts.network[host_number]))
+        addresses.append(IPv4Network(int(facts.network[host_number])))
     return Entity(
         Kind.MEMBER,
         id=node_id(key)[:ID_LENGTH],

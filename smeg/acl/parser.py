@@ -350,5 +350,7 @@ def _valid_name(name: str) -> str:
     return ".".join(map(label, name.split(".", 1)))
 
 
+@lru_cache(maxsize=4)
 def read(text: str) -> RulesParser:
+    """One command reads the same text up to six times, so the result is shared, and must not be mutated."""
     return read_with_diagnostics(text, RulesParser)

@@ -71,7 +71,7 @@ def node_id(key: NodeKey) -> str:
     return key_text(key)
 
 
-@lru_cache(maxsize=2048)
+@lru_cache(maxsize=16384)  # Reports go through all members, so a cache smaller than the mesh would never hit.
 def key_text(public_key: bytes) -> str:
     return base32(public_key)
 

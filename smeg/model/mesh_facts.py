@@ -10,10 +10,11 @@ that lists it. A *tenure* ranks permanent machines above temporary ones in a con
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from math import inf
+from typing import cast
 
 from msgspec import Struct, field
 
@@ -70,6 +71,16 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @classmethod
     def without_documents(cls, mesh: str) -> MeshFacts:
         return cls(SettingsInForce(mesh, {}, NO_CLOCK), Members(), AnnexTable(), 0)
+
+    def derive[T](self, function: Callable[[MeshFacts], T]) -> T:
+        """The result of `function(self)`, computed once. This is a cached property for the layers above."""
+        if function not in self._derived:
+            self._derived[function] = function(self)
+        return cast("T", self._derived[function])
+
+    @cached_property
+    def _derived(self) -> dict[object, object]:
+        return {}
 
     @property
     def mesh(self) -> str:

@@ -231,7 +231,8 @@ def _merge(
     return {name: MergedState(name, each, removals, clock) for name, each in complete_versions(parts).items()}
 
 
-_merge_or_reuse = lru_cache(maxsize=4096)(_merge)
+_merge_or_reuse = lru_cache(maxsize=32768)(_merge)
+"""Each merge goes through all settings, so with more of them than fit, none would be reused."""
 
 
 def merged_state_of(name: str, documents: Iterable[AdminDocument]) -> MergedState:

@@ -89,7 +89,7 @@ def merged_device_tags(device: Device, state: MergedState | None) -> MergedTags:
     return found or MergedTags({}, {})
 
 
-def _merge_for(state: MergedState, admission_id: bytes) -> MergedTags | None:
+def _merge_for(state: MergedState, admission_id: bytes | None) -> MergedTags | None:
     return merge(state.concurrent, admission_id)
 
 
@@ -233,7 +233,7 @@ def tags_of_membership(certified: CertifiedNode, settings: Mapping[str, MergedSt
 def _merged_tags(certified: CertifiedNode, settings: Mapping[str, MergedState]) -> MergedTags:
     admission_id = certified.joined_with
     own = settings.get(member_setting_name(certified.node))
-    found = merge(own.concurrent, admission_id) if own is not None else None
+    found = own.derive(_merge_for, admission_id) if own is not None else None
     if found is not None:
         return found
 
