@@ -18,6 +18,8 @@ from actors.gossip.edges.events import Connected
 from actors.gossip.edges.frames import MAX_PAYLOAD_BYTES
 from actors.gossip.edges.limits import Limits
 from actors.gossip.edges.listener import PROBLEM_HOLD_SECONDS
+from actors.gossip.edges.rate_limiter import MemberRateLimiter
+from smeg.messages import Channel
 from smeg.util.replacing import replace
 from tests.edges.transports import HOST, MESH, QUICK, Node, Outside, drained, resident, server_address, until
 from tests.helpers.nodes import GENEROUS
@@ -240,6 +242,13 @@ def test_of_one_members_flood_a_bounded_part_is_taken_in_and_another_member_is_h
     quiet.send_multipart([MESH.encode(), b"M", b"honest"])
     assert until(lambda: server.messages[-1].payload == b"honest", server)
     assert len(server.messages) == 11
+
+
+def test_a_flood_of_tunnel_packets_gets_256_mib_a_second_and_takes_nothing_from_heartbeats() -> None:
+    limiter, member = MemberRateLimiter(Limits()), bytes(32)
+    passed = [limiter.take(member, Channel.TUNNEL.value, 2**20, step / 512) for step in range(1024)]
+    assert sum(passed[512:]) == 256
+    assert limiter.take(member, Channel.HEARTBEAT.value, 100, 1023 / 512)
 
 
 def test_empty_messages_count_too(outside: Outside) -> None:

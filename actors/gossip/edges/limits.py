@@ -49,9 +49,9 @@ class Limits(Struct, frozen=True):
     """Bytes of one member's messages, plus `member_message_bytes` per message. The burst fits the full state of a mesh
     with thousands of members, and the rate exceeds any churn. Anti-entropy repairs what is dropped."""
     member_message_bytes: int = 4096
-    tunnel_bytes_rate: float = 32 * 1024 * 1024.0
+    tunnel_bytes_rate: float = 256 * 1024 * 1024.0
     tunnel_bytes_burst: float = 32 * 1024 * 1024.0
-    """Bytes of one member's messages that carry WireGuard packets."""
+    """Bytes of one member's messages that carry WireGuard packets. Their send window keeps gossip on time."""
 
     non_member_lifetime: float = 60.0
     min_first_message_wait: float = 5.0
