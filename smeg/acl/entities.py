@@ -6,8 +6,9 @@ also has a *mapped* prefix (1:1 NAT). `MeshFacts.numbers.kept` has the host part
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator
 from enum import Enum
+from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network
 
 from msgspec import Struct
@@ -152,8 +153,10 @@ class KnownEntities:
         with_new_ipv4 = changed_keys(before.numbers.kept, host_numbers)
         # The old address of a member that has rotated its key expires with time.
         changed = members.changed_since(before.members).union(with_new_ipv4, members.rekeyed)
-        if (facts.network, facts.settings.tag_documents) != (before.network, before.settings.tag_documents):
+        if facts.network != before.network:
             changed.update(members.table)
+        elif facts.settings.tag_documents != before.settings.tag_documents:
+            changed.update(self._retagged(facts))
 
         mesh_networks = overlay_prefix(facts.mesh), facts.network
         entities = {key: _member(facts, key, mesh_networks) if key in members else None for key in changed}
@@ -163,6 +166,12 @@ class KnownEntities:
         exit_nodes = frozenset(key for key, own in advertisers.items() if DEFAULT_ROUTE in advertised(own))
         self.others = (*_devices(facts), *_networks(facts, advertisers), replace(INTERNET_ENTITY, via=exit_nodes))
 
+    def _retagged(self, facts: MeshFacts) -> Iterator[NodeKey]:
+        for key, entity in self.of_members.table.items():
+            member = facts.members.table.get(key)
+            if member is not None and facts.settings.tags_of(member) != entity.tags:
+                yield key
+
 
 def _advertisers(facts: MeshFacts) -> Annexes:
     return {key: facts.annexes[key] for key in authors(facts.annexes, is_for_routes) if key in facts.members}
@@ -170,12 +179,12 @@ def _advertisers(facts: MeshFacts) -> Annexes:
 
 def _member(facts: MeshFacts, key: NodeKey, mesh_networks: tuple[Network, ...]) -> Entity:
     member = facts.members[key]
-    addresses: list[Network] = [IPv6Network(int(member.address))]  # An address would be parsed from its text.
+    addresses: list[Network] = [_host_network(IPv6Network, int(member.address))]
     rotated_key = member.certified.former
     if rotated_key is not None and rotated_key.until > facts.wall:
         addresses.append(IPv6Network(overlay_address(facts.mesh, rotated_key.wireguard)))
     if host_number := facts.numbers.kept.get(key):
-        addresses.append(IPv4Network(int(facts.network[host_number])))
+        addresses.append(_host_network(IPv4Network, int(facts.network.network_address) + host_number))
     return Entity(
         Kind.MEMBER,
         id=node_id(key)[:ID_LENGTH],
@@ -186,6 +195,12 @@ def _member(facts: MeshFacts, key: NodeKey, mesh_networks: tuple[Network, ...]) 
         tags=facts.settings.tags_of(member),
         mesh_networks=mesh_networks,
     )
+
+
+@lru_cache(maxsize=32768)
+def _host_network(family: Callable[[int], Network], address: int) -> Network:
+    """Making these is half the cost of a member's entity, which is listed again after each change of the mesh."""
+    return family(address)
 
 
 def _devices(facts: MeshFacts) -> Iterable[Entity]:

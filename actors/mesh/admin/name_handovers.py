@@ -26,10 +26,14 @@ def name_handovers(directory: MemberDirectory, changes: Mapping[NodeKey, Member 
     if not changes:
         return
 
-    after = replace(facts, members=facts.members.change(changes))
     old = _names(directory, facts)
+    contested = old.contested_labels()
+    if not contested:
+        return
+
+    after = replace(facts, members=facts.members.change(changes))
     new = _names(directory, after)
-    for label in old.contested_labels():
+    for label in contested:
         heirs = [each for each in _holders(new, label) if each not in _holders(old, label)]
         if heirs:
             described = first_few(_describe(after, each) for each in heirs)

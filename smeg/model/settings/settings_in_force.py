@@ -99,8 +99,18 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
         return tags.tag_documents(self.documents.values())
 
     def tags_of(self, member: Member) -> frozenset[str]:
-        may_have_tags = self.tag_documents or member.certified.joined_as_guest
-        return tags.merged_tags(member, self.merged_states).tags if may_have_tags else tags.NONE
+        certified = member.certified
+        if not self.tag_documents and not certified.joined_as_guest:
+            return tags.NONE
+        membership = certified.node, certified.joined_with, certified.joined_as_guest
+        if membership not in self._tags_by_membership:
+            self._tags_by_membership[membership] = tags.tags_of_membership(certified, self.merged_states)
+        return self._tags_by_membership[membership]
+
+    @cached_property
+    def _tags_by_membership(self) -> dict[tuple[NodeKey, bytes | None, bool], frozenset[str]]:
+        """One command, and the actors after it, go through the tags of all members many times."""
+        return {}
 
     @cached_property
     def reaches(self) -> Mapping[str, frozenset[ReachItem]]:
