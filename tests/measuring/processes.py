@@ -24,6 +24,15 @@ def processor_seconds(pid: int, with_children: bool = False) -> float:
     return sum(map(int, fields[11 : 15 if with_children else 13])) / os.sysconf("SC_CLK_TCK")
 
 
+def is_runnable(pid: int) -> bool:
+    """Whether a thread of the process runs, or waits for a core."""
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(FileNotFoundError, ProcessLookupError):  # It may have ended meanwhile.
+            if (thread / "stat").read_text().rpartition(") ")[2].startswith("R"):
+                return True
+    return False
+
+
 def processes_of(host: Host) -> Iterator[int]:
     """The pids of all processes on a host. A tunnel may be a process of its own."""
     for process in Path("/proc").iterdir():

@@ -9,6 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.helpers.nodes import wait_for, wait_for_value
+from tests.measuring import admin_commands
 from tests.measuring.bench import main
 from tests.measuring.crowd import MESH
 from tests.measuring.crowded_trials import Trial
@@ -55,6 +56,12 @@ def test_emulated_clients_join_and_die(world) -> None:
     wait_for("the log has the death", lambda: prunes.seconds_until_known(dead) != [inf], 5)
     assert Prunes(trial.peer, {}, 0).false() > prunes.false()
     trial.crowd.check_program()
+
+
+@pytest.mark.long
+def test_each_command_of_an_admin_is_timed_in_both_forms(world) -> None:
+    timed = dict(admin_commands.measure_company(10, 10, checkout=None))
+    assert len(timed) == 2 * len(admin_commands.commands(""))
 
 
 def test_traffic_is_back_only_when_nearly_all_echoes_are_answered() -> None:
