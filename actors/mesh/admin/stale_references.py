@@ -11,10 +11,11 @@ from collections.abc import Iterator, Sequence
 from actors.mesh.admin.name_handovers import name_handovers
 from actors.mesh.directory import MemberDirectory
 from smeg.acl.absent_hosts import expired_hosts
-from smeg.acl.entities import Kind, known_entities
+from smeg.acl.entities import ID_LENGTH, Kind, known_entities
 from smeg.acl.rebinding import command_to_rebind, stale_names
 from smeg.acl.signed_rules import rules_of
 from smeg.commands.values import ProblemRow, problem_row
+from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import Problem
@@ -90,8 +91,10 @@ class _StaleReferences:
     def rules(self, facts: MeshFacts) -> Iterator[Problem]:
         """Warn if the rules name a removed member. Lists all stale names, because reapplying rebinds them all."""
         signed = rules_of(self._settings.rules.setting)
-        if not signed.names:
-            return
+        leaving = {node_id(key)[:ID_LENGTH] for key in self._removed}
+        leaving |= {wireguard_text(each.wireguard) for peer, each in facts.devices.values() if peer in self._removed}
+        if all(map(leaving.isdisjoint, signed.names.values())):
+            return  # The rest goes through all members, and `evict-owner` would do so for each machine.
 
         hosts = [each for each in known_entities(facts) if each.kind in (Kind.MEMBER, Kind.DEVICE)]
         hosts += expired_hosts(self._directory.inventory)
