@@ -37,6 +37,7 @@ from smeg.acl.named_members import NamedMembers
 from smeg.acl.nft_table import open_filter, rules_filter
 from smeg.acl.senders import Senders, senders
 from smeg.acl.targets import Targets, targets
+from smeg.crdt.admins import is_founder
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
@@ -57,6 +58,8 @@ MAX_PAUSE = 5.0
 """In seconds, so that one slow update on a busy host does not keep newcomers out for long."""
 REPORTS_PER_SECOND = 500.0
 """Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
+MAX_ADMIN_REPORT_DELAY = 0.1
+"""In seconds. Admins are few, and `rules apply` waits for the report of its own host."""
 LOAD_SECONDS = 20.0
 """How long to wait for `FilterLoaded`. If `nft` hangs, the Host actor sends it only after several timeouts."""
 DryRunTables = Callable[[str], DryRunRulesTable]
@@ -109,6 +112,7 @@ class _Mesh(Struct):
     name: str = ""
     started: bool = False
     has_facts: bool = False
+    is_admin: bool = False
     interface: str | None = None
     """None until the interface is ready."""
     former_interface: str = ""
@@ -210,7 +214,9 @@ class Rules(Scheduled):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.FactsChanged():
-                self._mesh(message.mesh).update_facts(message.facts)
+                mesh = self._mesh(message.mesh)
+                mesh.update_facts(message.facts)
+                mesh.is_admin = self._is_admin(message)
             case m.InterfaceReady():
                 mesh = self._mesh(message.mesh)
                 if message.interface != mesh.interface:
@@ -258,6 +264,11 @@ class Rules(Scheduled):
             access = _CompiledAccess(KnownEntities(mesh_id))
             self._meshes[mesh_id] = _Mesh(mesh_id, access, MeshFacts.without_documents(mesh_id))
         return self._meshes[mesh_id]
+
+    def _is_admin(self, snapshot: m.FactsChanged) -> bool:
+        own = snapshot.facts.members.get(self._own)
+        admins = snapshot.authority.admins
+        return own is not None and any(each.key == own.key or is_founder(own.certified, each) for each in admins)
 
     def _set_interface(self, mesh: _Mesh, interface: str, former_interface: str, now: float) -> list[Message]:
         """Record the mesh's interface. If it is new, deny all connections on it until the rules are known."""
@@ -372,4 +383,6 @@ class Rules(Scheduled):
         mesh.enforced = enforced
         if enforced != mesh.reported and mesh.report_at is None:
             max_delay = len(mesh.facts.members) / REPORTS_PER_SECOND
+            if mesh.is_admin:
+                max_delay = min(max_delay, MAX_ADMIN_REPORT_DELAY)
             mesh.report_at = now + self._random.uniform(0, max_delay)

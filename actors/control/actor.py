@@ -2,22 +2,23 @@
 
 Read-only commands are answered from the `StatusCache`, a cache of the other actors' latest states, so `status` works
 even while an actor is stuck. The Host actor verifies the answer to `why`; if it does not in time, a note says so.
-`exit-check` goes to `exit_check.py`. Every other command goes to the Node actor as a `Request`, and the `Reply` with
-the same request id goes back to the client. The device commands and questions of an admin on another machine take the
-same way, once the Mesh actor has authenticated them.
+`exit-check` goes to `exit_check.py`, and slow answers to `slow_queries.py`. Every other command goes to the Node actor
+as a `Request`, and the `Reply` with the same request id goes back to the client. The device commands and questions of
+an admin on another machine take the same way, once the Mesh actor has authenticated them.
 
 This actor also logs events and the changes that commands make. It feeds systemd's watchdog, unless an actor is stuck.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 
 from msgspec import Struct
 
 from actors.control.edges import exit_check
 from actors.control.edges.server import ControlServer
+from actors.control.edges.slow_queries import SlowQueries
 from actors.control.reports.access.log_pages import log_page, source_networks
 from actors.control.reports.events.change_log import change_fields
 from actors.control.reports.events.journal import Event
@@ -25,6 +26,7 @@ from actors.control.reports.metrics.families import QueueStats
 from actors.control.reports.queries import (
     PRECHECKS,
     QUERIES,
+    SLOW_QUERIES,
     Query,
     check_not_paused,
     lacks_members,
@@ -110,6 +112,7 @@ class ControlActor(Actor):
         )
         self._cache.privileges = privileges
         self._exit_checker = exit_check.ExitChecker(self._cache, config.has_interfaces)
+        self._slow_queries = SlowQueries()
         self._watchdog = Watchdog()
         self._stuck_actors = StuckActors()
         self._server: ControlServer | None = None
@@ -212,14 +215,17 @@ class ControlActor(Actor):
     def _handle_request(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
         try:
             return self._dispatch(pending, schedule)
-        except LocalError as error:
-            self._reply(pending.client, error.problem)
         except Exception as failure:
-            # A request only reads the cache, so it is safe to go on. A crash would lock all clients out.
-            self.runtime.failed(self.name, failure)
-            message = f"smeg-node failed to answer {pending.command.name}: {type(failure).__name__}"
-            self._reply(pending.client, Problem("internal", message, "the log of smeg-node has the details"))
+            self._reply(pending.client, self._as_problem(failure, pending.command))
         return []
+
+    def _as_problem(self, failure: Exception, command: Command) -> Problem:
+        if isinstance(failure, LocalError):
+            return failure.problem
+        # A request only reads the cache, so it is safe to go on. A crash would lock all clients out.
+        self.runtime.failed(self.name, failure)
+        message = f"smeg-node failed to answer {command.name}: {type(failure).__name__}"
+        return Problem("internal", message, "the log of smeg-node has the details")
 
     def _dispatch(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
         """Validate the arguments, then defer, answer or forward the request. Raises `LocalError`."""
@@ -245,6 +251,8 @@ class ControlActor(Actor):
             return [m.RoutePredicted(request_id, predicted)]
         elif declared is CONNECTIONS:
             return self._ask_for_connections(pending, arguments, schedule)
+        elif declared in SLOW_QUERIES:
+            self._answer_later(pending, SLOW_QUERIES[declared](query, arguments), schedule)
         elif declared in QUERIES:
             self._reply(pending.client, QUERIES[declared](query, arguments))
         else:
@@ -252,6 +260,20 @@ class ControlActor(Actor):
                 validate_against_cache(query, arguments)
             return self._forward(pending.client, Command(declared.name, arguments), schedule)
         return []
+
+    def _answer_later(self, pending: _Pending, compute: Callable[[], Mapping[str, object]], schedule: Schedule) -> None:
+        """Raises `LocalError`."""
+        self._slow_queries.check_room()
+        request_id = self._await_reply(pending, schedule)
+
+        def answer() -> None:
+            try:
+                reply = m.Reply(request_id, compute())
+            except Exception as failure:
+                reply = m.Reply(request_id, problem=self._as_problem(failure, pending.command))
+            self.address.tell(reply)
+
+        self._slow_queries.start(answer)
 
     def _ask_for_connections(self, pending: _Pending, request: LogRequest, schedule: Schedule) -> list[Message]:
         """The Host actor reads the log from the kernel. Raises `LocalError`."""

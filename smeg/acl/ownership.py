@@ -89,6 +89,8 @@ class Ownership:
 def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]) -> tuple[Entity, ...]:
     """Add entities for the networks that rules name: parts of shared subnets, and networks outside the mesh. `named`
     has the display name of each of the latter. Nothing is added twice."""
+    if not named:
+        return tuple(entities)
     result = list(entities)
     subnets = [entity for entity in result if entity.kind is Kind.NETWORK and not entity.is_part]
     other_networks = {network for entity in result if entity.kind is not Kind.NETWORK for network in entity.networks}

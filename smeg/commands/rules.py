@@ -8,7 +8,7 @@ is refused until that has been synced. `viewers` are users with read-only access
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, Constraints, InMesh, MeshName, NodeName, NodeRef
+from smeg.commands.values import Changed, Constraints, InMesh, MeshName, NodeName, NodeRef, ProblemRow
 
 MAX_TRIAL_SECONDS = 24 * 3600
 MAX_RULES_VERSION = 10**15 - 1
@@ -81,6 +81,36 @@ class RulesInForce(TypedDict):
 RULES = Command(
     "rules", InMesh, RulesInForce, "The access rules (ACL) of a mesh, and which members enforce them.",
     actor="control", access="viewers", requires=("members",), http=Http("GET /meshes/{mesh}/rules"),
+)  # fmt: skip
+
+
+class RulesLoaded(TypedDict):
+    highest: int
+    """The highest version that an admin has signed, as far as this node knows."""
+    loaded: bool
+    """Whether this host enforces the rules in force, or the mesh has none."""
+    problem: ProblemRow | None
+    """Why the last attempt to load rules has failed."""
+
+
+RULES_LOADED = Command(
+    "rules-loaded", InMesh, RulesLoaded, "Whether this host has loaded the newest rules.",
+    actor="control", access="viewers", requires=("members",),
+)  # fmt: skip
+
+
+class GuestFilters(TypedDict):
+    waiting: int
+    """How many online members may still admit the mesh's whole prefix, which has a new guest's address too."""
+    first: list[EnforcingMember]
+    """The first few of them."""
+    offline: str
+    """The offline members that may admit it, as an abridged list of names. Empty if there are none."""
+
+
+GUEST_FILTERS = Command(
+    "guest-filters", InMesh, GuestFilters, "The members that have not confirmed that they limit guests.",
+    actor="control", access="viewers", requires=("members",),
 )  # fmt: skip
 
 

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from contextlib import closing
 from itertools import permutations
 from pathlib import Path
+from queue import SimpleQueue
+from threading import Event
 from types import SimpleNamespace
 from typing import Any
 
@@ -14,6 +16,8 @@ import pytest
 import zmq
 
 from actors.control.actor import LOADING_TIMEOUT, VERIFY_TIMEOUT_SECONDS, ControlActor
+from actors.control.edges.slow_queries import MAX_QUEUED, SlowQueries
+from actors.control.reports.access.rules import RulesReport
 from actors.runtime.address import ActorKind, CurrentMessage
 from actors.runtime.virtual import VirtualRuntime
 from actors.runtime.wiring import ActorRegistry
@@ -21,7 +25,7 @@ from smeg import messages as m
 from smeg.commands.protocol import Command, decode_reply, encode_request
 from smeg.config.configuration import defaults
 from smeg.edges.system.sockets import discard_waiting
-from smeg.errors import Problem
+from smeg.errors import LocalError, Problem
 from smeg.model.membership.members import Members
 from smeg.model.membership.startup import Keys
 from smeg.paths.desired_state import desired_state
@@ -210,3 +214,51 @@ def test_the_watchdog_is_fed_although_the_inbox_is_never_empty(watched: ControlA
     for check in range(5):
         watched.handle(m.Tick(), 1000.0 + 15 * check)
         assert discard_waiting(manager)
+
+
+@pytest.fixture
+def told(control: Control, monkeypatch: pytest.MonkeyPatch) -> SimpleQueue[Message]:
+    """What other threads tell the Control actor."""
+    messages: SimpleQueue[Message] = SimpleQueue()
+    monkeypatch.setattr(type(control.actor.address), "tell", lambda self, message: messages.put(message))
+    control.tell(MEMBERS, STARTED, APPLIED)
+    return messages
+
+
+def test_status_is_answered_during_a_check_of_rules(
+    control: Control, told: SimpleQueue[Message], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    may_finish = Event()
+    check = RulesReport.check
+    monkeypatch.setattr(RulesReport, "check", lambda *arguments: may_finish.wait(20) and check(*arguments))
+    control.send("rules-check", mesh="home", text="allow: [{from: nobody}]")
+
+    with control._client.context.socket(zmq.REQ) as second:
+        second.linger = 0
+        second.connect(control._client.last_endpoint.decode())
+        assert Control(control.actor, second).state() == "active"
+    may_finish.set()
+    control.tell(told.get(timeout=20))
+    assert "nobody: is no member" in control.answer()["mistakes"][0]["message"]
+
+
+def test_the_error_of_a_slow_query_reaches_its_client(control: Control, told: SimpleQueue[Message]) -> None:
+    control.send("rules-preview", mesh="home", change="undo")
+    control.tell(told.get(timeout=20))
+    assert control.answer().code == "no-trial"
+
+
+def test_only_so_many_slow_queries_wait() -> None:
+    queries, may_finish = SlowQueries(), Event()
+    for _ in range(MAX_QUEUED):
+        queries.check_room()
+        queries.start(may_finish.wait)
+    with pytest.raises(LocalError, match="too many"):
+        queries.check_room()
+    may_finish.set()
+
+
+def test_a_mesh_without_rules_has_none_to_load(control: Control) -> None:
+    control.tell(MEMBERS, STARTED, APPLIED)
+    control.send("rules-loaded")
+    assert control.answer() == {"highest": 0, "loaded": True, "problem": None}

@@ -7,16 +7,18 @@ from ipaddress import IPv6Network
 import pytest
 
 from actors.acl.actor import RulesActor
+from actors.acl.core import MAX_ADMIN_REPORT_DELAY
 from actors.membership.snapshots import CLOCK_CHECK_SECONDS
 from actors.runtime.virtual import VirtualRuntime
 from smeg import messages as m
+from smeg.acl.in_memory import DryRunRulesTable
 from smeg.acl.nft_table import open_filter
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import wireguard_text
 from smeg.model.membership.members import Members
 from smeg.model.settings.enforced_rules import FallbackPolicy
 from smeg.util.replacing import replace
-from tests.helpers.builders import MadeMesh
+from tests.helpers.builders import VERIFIER, MadeMesh, NodeStore
 from tests.helpers.mesh_facts import facts_changed
 from tests.mesh.admins_world import MESH, AdminsWorld
 
@@ -57,6 +59,22 @@ def test_the_interface_of_a_former_key_is_allowed_once_a_table_with_it_has_loade
     during = last_table(after(replace(ready, former_interface="smeg-home-abc")))
     assert allowed_by(before) == [""]
     assert allowed_by(during) == ["smeg-home-abc"]
+
+
+@pytest.mark.parametrize("is_admin", [True, False])
+def test_only_an_admin_reports_at_once_in_a_large_mesh(is_admin: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("actors.acl.core.REPORTS_PER_SECOND", 0.001)
+    own, store = HOME.founder("own"), NodeStore(HOME.id)
+    store.take(own.documents())
+    admins = (VERIFIER.read(HOME.admin.raw),) if is_admin else ()
+    facts = replace(facts_changed(HOME.id, store.members), authority=m.AuthorityChanged(HOME.id, {}, admins))
+
+    actor = RulesActor(VirtualRuntime(1).host("host"), own.key, DryRunRulesTable)
+    actor.handle(m.InterfaceReady(HOME.id, "smeg-home", "kernel", 51820), 0.0)
+    actor.handle(m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home"), 0.0)
+    actor.handle(facts, 0.0)
+    sent = [*actor.settle(0.0), *actor.settle(MAX_ADMIN_REPORT_DELAY)]
+    assert any(isinstance(each, m.RulesEnforced) for each in sent) == is_admin
 
 
 @pytest.mark.slow

@@ -62,7 +62,7 @@ def test_up_says_that_a_restored_node_still_waits_for_a_member(daemon: CannedDae
 
 def test_up_says_that_the_rules_were_not_loaded(daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("smeg.client.rules_wait.find_program", lambda _: None)
-    daemon.answers["rules"] = rules_in_force("not yet")
+    daemon.answers["rules-loaded"] = {"highest": 2, "loaded": False}
     done = run(daemon, "up", "--no-invite")
     assert done.exit_code == 3
     assert "has not loaded the rules" in done.stderr
@@ -92,7 +92,7 @@ def test_rules_status_is_done_only_if_no_online_member_lags(
 
 
 def test_a_rollback_is_not_done_until_this_host_has_loaded_it(daemon: CannedDaemon) -> None:
-    daemon.answers |= {"rules-undo": {"version": 2}, "rules": rules_in_force("not yet")}
+    daemon.answers |= {"rules-undo": {"version": 2}, "rules-loaded": {"highest": 2, "loaded": False}}
     done = run(daemon, "rules", "undo", "home")
     assert done.exit_code == 3
     assert "done" not in done.output

@@ -54,7 +54,7 @@ def test_an_invitation_names_the_accepted_domains_that_have_records(daemon: Cann
     assert "smeg-cli up FILE --accept-names corp.example`" in run(daemon, "invite", "paris").stderr
     assert "smeg-cli up FILE`" in run(daemon, "invite", "paris", "--no-names").stderr
     daemon.answers["invite"] = {"token": TOKEN, "guest": True}
-    daemon.answers["rules"] = {}
+    daemon.answers["guest-filters"] = {}
     assert "smeg-cli up FILE`" in run(daemon, "invite", "paris").stderr
 
 

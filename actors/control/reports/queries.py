@@ -7,12 +7,14 @@ The cache holds snapshots: the newest state that each actor has reported, such a
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from msgspec import Struct
 
 from actors.control.reports.access.guest_crossings import after_bridges
-from actors.control.reports.access.rules import combine_verdicts, verdicts_of_meshes
+from actors.control.reports.access.rules import RulesReport, combine_verdicts, verdicts_of_meshes
+from actors.control.reports.access.rules_progress import guest_filters, rules_loaded
 from actors.control.reports.details import describe_host_or_record
 from actors.control.reports.members.device_files import DeviceFiles
 from actors.control.reports.members.rows import absent_rows, device_rows, only_of_owner
@@ -47,6 +49,9 @@ class Query(Struct, frozen=True):
 
 type QueryHandler[A: Fields, R: Fields] = Callable[[Query, A], R]
 QUERIES: dict[Command[Any, Any], QueryHandler[Any, Any]] = {}
+type SlowQueryHandler[A: Fields, R: Fields] = Callable[[Query, A], Callable[[], R]]
+SLOW_QUERIES: dict[Command[Any, Any], SlowQueryHandler[Any, Any]] = {}
+"""Those of the `QUERIES` that the Control actor finishes on another thread."""
 PRECHECKS: dict[Command[Any, Any], Callable[[Query, Any], None]] = {}
 
 
@@ -57,6 +62,19 @@ def handles[A: Fields, R: Fields](
 
     def register(function: QueryHandler[A, R]) -> QueryHandler[A, R]:
         QUERIES[command] = function
+        return function
+
+    return register
+
+
+def handles_slowly[A: Fields, R: Fields](
+    command: Command[A, R],
+) -> Callable[[SlowQueryHandler[A, R]], SlowQueryHandler[A, R]]:
+    """Register a handler that returns the slow part of its work as a function, which must not read the cache."""
+
+    def register(function: SlowQueryHandler[A, R]) -> SlowQueryHandler[A, R]:
+        SLOW_QUERIES[command] = function
+        QUERIES[command] = lambda query, arguments: function(query, arguments)()
         return function
 
     return register
@@ -186,30 +204,46 @@ def _why(query: Query, arguments: routes.TraceRequest) -> routes.Trace:
 
 @handles(rules.RULES)
 def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
-    view = query.cache.find(arguments["mesh"])
+    return _known_rules(query, arguments["mesh"]).show()
+
+
+@handles(rules.RULES_LOADED)
+def _rules_loaded(query: Query, arguments: InMesh) -> rules.RulesLoaded:
+    problems = query.cache.reported_problems([query.cache.find(arguments["mesh"])])
+    return rules_loaded(_known_rules(query, arguments["mesh"]), query.cache.node, problems)
+
+
+@handles(rules.GUEST_FILTERS)
+def _guest_filters(query: Query, arguments: InMesh) -> rules.GuestFilters:
+    return guest_filters(_known_rules(query, arguments["mesh"]).members())
+
+
+def _known_rules(query: Query, mesh: str) -> RulesReport:
+    """Raises `LocalError` if this node has lost the rules."""
+    view = query.cache.find(mesh)
     view.facts.settings.check_rules_known(view.name)
-    return query.cache.rules(view.id, query.wall).show()
+    return query.cache.rules(view.id, query.wall)
 
 
-@handles(owners.OWNER_ACCESS)
-def _owner_access(query: Query, arguments: InMesh) -> owners.OwnerAccessRows:
-    return {"access": query.cache.rules(arguments["mesh"], query.wall).access_of_owners()}
+@handles_slowly(owners.OWNER_ACCESS)
+def _owner_access(query: Query, arguments: InMesh) -> Callable[[], owners.OwnerAccessRows]:
+    report = query.cache.rules(arguments["mesh"], query.wall)
+    return lambda: {"access": report.access_of_owners()}
 
 
-@handles(rules.RULES_CHECK)
-def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.CheckedRules:
+@handles_slowly(rules.RULES_CHECK)
+def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> Callable[[], rules.CheckedRules]:
     connection = _open_connection(arguments)
     report = query.cache.rules(arguments["mesh"], query.wall)
-    return report.check(arguments["text"], connection, arguments)
+    return partial(report.check, arguments["text"], connection, arguments)
 
 
-@handles(rules.RULES_PREVIEW)
-def _preview_rules(query: Query, arguments: rules.PreviewRulesRequest) -> rules.CheckedRules:
+@handles_slowly(rules.RULES_PREVIEW)
+def _preview_rules(query: Query, arguments: rules.PreviewRulesRequest) -> Callable[[], rules.CheckedRules]:
     connection = _open_connection(arguments)
     report = query.cache.rules(arguments["mesh"], query.wall)
-    if arguments["change"] == "remove":
-        return report.preview_removal(connection)
-    return report.preview_rollback(connection)
+    preview = report.preview_removal if arguments["change"] == "remove" else report.preview_rollback
+    return partial(preview, connection)
 
 
 def _open_connection(arguments: rules.OpenConnection) -> Incoming | None:

@@ -316,7 +316,7 @@ class StatusCache:
         reported = self._journal.problems.for_admins_of(view.id, is_only_mesh=len(self.meshes) == 1)
         return member_report(view, self.node, reported + self._findings([view], reported, now), path_to)
 
-    def _reported_problems(self, views: Collection[MeshView]) -> list[Problem]:
+    def reported_problems(self, views: Collection[MeshView]) -> list[Problem]:
         """The problems that the actors have reported. The hint of a mesh's problem names the admins of that mesh."""
         reports = self._journal.problems
         daemon_wide = reports.of(meshes=[])
@@ -330,7 +330,7 @@ class StatusCache:
 
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
         """Problems make the daemon unhealthy. Notes do not."""
-        reported = self._reported_problems(views)
+        reported = self.reported_problems(views)
         found = [with_withheld_reasons(each, views, self.node, self.policy) for each in reported]
         found += self._findings(views, reported, now)
 

@@ -11,7 +11,7 @@ from shlex import quote
 
 from actors.control.reports.access.exit_verdicts import with_exit_nodes
 from smeg.acl.effective_rules import EffectiveRules
-from smeg.acl.entities import Entity, Kind, as_network, host_name_resolver
+from smeg.acl.entities import ID_LENGTH, Entity, Kind, as_network, host_name_resolver
 from smeg.acl.parser import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.acl.rebinding import command_to_rebind
 from smeg.acl.services import EVERYTHING, Service, Services, format_services, intersection, read_service, union
@@ -23,7 +23,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model.membership.annex_table import Annexes
-from smeg.model.membership.name_resolution import ambiguous_name_error, suggestion
+from smeg.model.membership.name_resolution import ambiguous_name_error, canonical, suggestion
 from smeg.model.membership.published_ports import published_ports
 from smeg.model.settings.owners import NAMED, owner_of
 from smeg.model.settings.reaches import ReachItem
@@ -268,7 +268,11 @@ class ConnectionCheck:
 
 def find_hosts(entities: Iterable[Entity], text: str) -> list[Entity]:
     """The members and devices that a name or id may refer to."""
-    return [each for each in host_name_resolver(entities).meanings(_canonical(text)) if each is not None]
+    name = canonical(_canonical(text))
+    # Indexing thousands of hosts for one lookup would cost more than the rest of a question.
+    id_prefix = name[:ID_LENGTH]
+    similar = (each for each in entities if name in (each.name, each.alias) or each.id.startswith(id_prefix))
+    return [each for each in host_name_resolver(similar).meanings(_canonical(text)) if each is not None]
 
 
 def _canonical(text: str) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from copy import copy
 from functools import cached_property, partial, reduce
 from ipaddress import IPv6Address, ip_address
 from operator import itemgetter, or_
@@ -72,11 +73,14 @@ _SPOOFING_REASONS = {
 
 
 class RulesReport:
-    """Answers questions about the access rules of one mesh, at one point in time."""
+    """Answers questions about the access rules of one mesh, at one point in time.
+
+    It reads nothing that the Control actor changes later, so another thread may use it."""
 
     def __init__(self, view: MeshView, meshes: Mapping[str, str], wall: int) -> None:
         """`meshes` maps the ids of this node's meshes to their names. `wall` is Unix time."""
-        self._view = view
+        self._view = copy(view)
+        self._former = tuple(view.former_members.nodes())
         self._meshes = meshes
         self._wall = wall
         self._merged_state = view.facts.settings.rules  # The outcome of merging all admins' concurrent versions.
@@ -103,12 +107,12 @@ class RulesReport:
         return {
             "mesh": self._view.reference,
             "version": current.version if current is not None else 0,
-            "highest": self._merged_state.highest_number,
+            "highest": self.highest_version,
             "text": signed.numbered(current.version).as_written if current is not None else None,
             "signed": original.at if original is not None else None,
             "by": self._signer(original.by) if original is not None else "",
             "trial_until": signed.until or None,  # When unconfirmed rules roll back.
-            "members": self._enforcement_rows(signed, self._faults()),
+            "members": self.members(),
             "phones": sum(entity.kind is Kind.DEVICE for entity in entities),  # All devices, not only phones.
             "unproven": unproven,
             "gone": stale_names(signed, (*entities, *expired)),  # Names that are bound to former members.
@@ -121,6 +125,20 @@ class RulesReport:
             "void_reach": voided_reaches(facts),
             "ignoring_via": self._members_with_1_9() if signed.uses_via else [],
         }
+
+    @property
+    def highest_version(self) -> int:
+        return self._merged_state.highest_number
+
+    def members(self) -> list[EnforcingMember]:
+        return self._enforcement_rows(rules_of(self._current), self._faults())
+
+    def is_enforced_by(self, key: NodeKey) -> bool:
+        """Whether a node with this release enforces the rules in force. True if there are none."""
+        signed = rules_of(self._current)
+        if signed.text is None:
+            return True
+        return key in self._view.table and self._enforcement_row(key, signed, fault="")["state"] == "enforced"
 
     def _members_with_1_9(self) -> list[str]:
         view = self._view
@@ -222,7 +240,7 @@ class RulesReport:
     def _proposal(self, text: str, options: BindingOptions) -> tuple[Proposal, list[Entity]]:
         """The checked rules, and the entities to which their names are bound."""
         current = rules_of(self._current).with_bindings(options.get("bindings", {}))
-        former = map(node_id, self._view.former_members.nodes())
+        former = map(node_id, self._former)
         entities = with_absent_hosts(self._entities, self._view.inventory(self._wall), text, current)
         access_under = partial(proposed_access, self._view.facts)
         return check_proposal(text, entities, self._meshes, current, former, access_under), entities
