@@ -3,7 +3,7 @@
 nftables remembers the destinations to which the host has just forwarded packets. While a subnet has any, the router
 probes its neighbours by ARP or neighbour discovery: the link's gateway, the site's other routers, and a few of the
 destinations. One answer is enough, so a host that is switched off changes nothing. The kernel's neighbour table would
-take up to a minute to notice the same.
+take up to a minute to notice the same. Only the last neighbour that answered is probed, and all after a miss.
 
 Silence counts only if an answer is expected: from a gateway, from another router, or from a host that has answered.
 
@@ -13,6 +13,7 @@ names take the place of the destinations.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from ipaddress import IPv6Network
 from typing import Protocol
@@ -30,7 +31,11 @@ from smeg.problems.routes import LAN_SILENT, SUBNET_HOSTS_SILENT
 from smeg.util.schedule import Schedule
 
 ANSWER_TIMEOUT = 1.0
-"""Seconds from a round of probes to its verdict. A later answer counts for the next round."""
+"""Seconds from the start of a round of probes to its verdict. A later answer counts for the next round."""
+LAST_ANSWER_TIMEOUT = 0.5
+"""Seconds that the last probe of a long round still gets."""
+PROBE_GAP = 0.1
+"""Seconds between any two probes. With ARP inspection, a switch shuts down a port that sends more than 15 a second."""
 SILENT_ROUNDS = 3
 """The unanswered rounds that mark a subnet, which take 5 s. They are counted, so a paused daemon marks nothing."""
 BUSY_SECONDS = 10
@@ -76,7 +81,7 @@ class Lan(Protocol):
 
 
 class _Round(Struct, frozen=True):
-    """The neighbours that are probed for one subnet at one time."""
+    """The neighbours whose answers count for one subnet at one time."""
 
     routers: tuple[Neighbour, ...]
     """The gateways, and the site's other subnet routers."""
@@ -96,6 +101,8 @@ class _Subnet:
         self._known_hosts: list[Address] = []
         """The destinations that have answered, the latest first."""
         self._turn = 0
+        self._responder: Neighbour | None = None
+        """A neighbour that has answered in the last round."""
         self.silent: _Round | None = None
         """The round that has marked the subnet; None while it is not marked."""
 
@@ -110,8 +117,12 @@ class _Subnet:
             return []
         return list(dict.fromkeys((*self._known_hosts, *self._recent)))
 
+    def to_probe(self, planned: _Round) -> Sequence[Neighbour]:
+        return [self._responder] if self._responder in planned.targets else planned.targets
+
     def record(self, probed: _Round, answers: Collection[Neighbour], now: float) -> None:
-        is_answered = any(each in answers for each in probed.targets)
+        self._responder = next((each for each in probed.targets if each in answers), None)
+        is_answered = self._responder is not None
         is_answer_expected = probed.routers or any(each.address in self._known_hosts for each in probed.hosts)
         if not is_answered and not is_answer_expected:
             self.reset()
@@ -124,12 +135,14 @@ class _Subnet:
 
     def reset(self) -> None:
         self._health = _healthy()
-        self.silent = None
+        self._responder = self.silent = None
 
     def remember_hosts(self, hosts: Iterable[Address]) -> None:
         self._known_hosts = list(dict.fromkeys((*hosts, *self._known_hosts)))[:MAX_TARGETS]
 
-    def forget_hosts(self) -> None:
+    def note_cannot_probe(self) -> None:
+        """Forget the known hosts, too. One that can no longer be probed would exempt the subnet for good."""
+        self.reset()
         self._known_hosts = []
 
 
@@ -147,7 +160,9 @@ class LanMonitor:
         self.inherited_marks: dict[str, Withheld] = {}
         """By mesh, the `impairments` from before the restart, for as long as they are published without new probes."""
         self._rounds: dict[Network, _Round] = {}
-        self._probe_at = 0.0
+        self._round_at = 0.0
+        self._unsent: deque[Neighbour] = deque()
+        self._send_at = 0.0
         self._verdict_at: float | None = None
 
     def set_layout(self, layout: Layout) -> None:
@@ -165,16 +180,22 @@ class LanMonitor:
 
         if not self._subnets:
             self._rounds = {}
+            self._unsent.clear()
             self._verdict_at = None
             self._lan.close()
 
     def act(self, schedule: Schedule) -> None:
-        if schedule.is_due(self._verdict_at):
-            self._end_rounds(schedule.now)
-        if self._subnets and self._verdict_at is None and schedule.is_due(self._probe_at):
-            self._probe_at = schedule.now + PROBE_INTERVAL
+        now = schedule.now
+        if not self._unsent and schedule.is_due(self._verdict_at):
+            self._end_rounds(now)
+        if self._subnets and self._verdict_at is None and schedule.is_due(self._round_at):
+            self._round_at = now + PROBE_INTERVAL
             self._begin_rounds()
-            self._verdict_at = schedule.now + ANSWER_TIMEOUT if self._rounds else None
+            self._verdict_at = now + ANSWER_TIMEOUT if self._rounds else None
+        if self._unsent and self._verdict_at is not None and schedule.is_due(self._send_at):
+            self._send_at = now + PROBE_GAP
+            self._verdict_at = max(self._verdict_at, now + LAST_ANSWER_TIMEOUT)
+            self._probe(self._unsent.popleft())
 
     def impairments(self) -> dict[IPv6Network, str]:
         """The reason for each marked subnet, as a clause in which "it" is this node. IPv4 subnets are IPv4-mapped."""
@@ -192,25 +213,31 @@ class LanMonitor:
     def _begin_rounds(self) -> None:
         families = {network.version for network in self._subnets}
         forwarded = {family: self._lan.forwarded(family) for family in families}
-        was_sent: dict[Neighbour, bool] = {}  # Subnets on one link share their gateway and routers.
+        targets: list[Neighbour] = []
         for network, subnet in self._subnets.items():
             in_use = [each for each in forwarded[network.version] if each in network]
             candidates = in_use or self._resume_probing(network, subnet)
             destinations = subnet.destinations(candidates)
             planned = self._plan_round(network, destinations)
-
-            for target in planned.targets:
-                if target not in was_sent:
-                    was_sent[target] = self._lan.probe(target)
-
-            if planned.targets and all(was_sent[each] for each in planned.targets):
+            if planned.targets:
                 self._rounds[network] = planned
+                targets += subnet.to_probe(planned)
+            elif destinations:
+                subnet.note_cannot_probe()
             else:
                 subnet.reset()
-                if destinations:
-                    subnet.forget_hosts()  # One that can no longer be probed would exempt the subnet for good.
+
+        self._unsent = deque(dict.fromkeys(targets))  # Subnets on one link share their gateway and routers.
         if not self._rounds:
             self._lan.close()
+
+    def _probe(self, target: Neighbour) -> None:
+        if self._lan.probe(target):
+            return
+        for network, subnet in self._subnets.items():
+            if network in self._rounds and target in self._rounds[network].targets:
+                del self._rounds[network]
+                subnet.note_cannot_probe()
 
     def _resume_probing(self, network: Network, subnet: _Subnet) -> list[Address]:
         """Expect answers from the hosts that an inherited mark names. Returns the destinations; none without a mark."""

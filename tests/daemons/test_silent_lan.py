@@ -53,11 +53,11 @@ def test_a_printer_that_is_switched_off_moves_nothing_and_neither_does_the_end_o
     office.keep_pinging(*PRINTER)
     wait_for("the printer answers", lambda: all(map(office.answers, PRINTER)), 20)
     before, probes = office.used(), office.probes()
-    wait_for("the routers have probed the printer", lambda: office.probes() > probes + 6, 10)
+    wait_for("the routers have probed their LAN", lambda: office.probes() > probes + 3, 10)
     office.printer.run(["nft", "add rule netdev count arriving drop"])
     probes = office.probes()
-    # The kernels ask for the printer, too. So this is at least 10 s.
-    wait_for("many probes", lambda: office.marks() or office.probes() > probes + 35, 30)
+    # One ARP probe comes every 2 s, so this outlasts the time that a mark takes.
+    wait_for("many probes", lambda: office.marks() or office.probes() > probes + 5, 20)
     assert (office.used(), office.marks()) == (before, set())
 
     for router in office.routers:

@@ -25,7 +25,7 @@ class Office:
         self.now = 100.0
         self.switched_on = {OTHER_ROUTER, PRINTER, NAS, GATEWAY}
         self.is_cut, self.has_arp, self.may_probe, self.is_behind_gateway = False, True, True, False
-        self.traffic, self.probes = set(), []
+        self.traffic, self.probes, self.probed_at = set(), [], []
         self._forwarded_at, self._answers = {}, set()
         self.monitor = LanMonitor(self)
         self.set_up()
@@ -40,11 +40,11 @@ class Office:
         self.monitor.set_layout(Layout(HostSettings(shared=shared), (), HostFacts((link,), routes=routes), False))
         self.monitor.site_routers["home"] = {self.offer: [self.subnet[OTHER_ROUTER]] if has_other_router else []}
 
-    def run(self, seconds):
+    def run(self, seconds, steps_per_second=4):
         """Returns the seconds after which the mark has appeared or gone, each time."""
         started, changes = self.now, []
-        for step in range(1, int(seconds * 4) + 1):
-            self.now, was_marked = started + step / 4, self.is_marked
+        for step in range(1, int(seconds * steps_per_second) + 1):
+            self.now, was_marked = started + step / steps_per_second, self.is_marked
             self._forwarded_at |= dict.fromkeys(self.traffic, self.now)
             act_until_settled(lambda schedule: self.monitor.act(schedule) or (), self.now)
             if self.is_marked != was_marked:
@@ -69,6 +69,7 @@ class Office:
     def probe(self, neighbour):
         host = int(neighbour.address) - int(self.subnet[0])
         self.probes.append(host)
+        self.probed_at.append(self.now)
         if self.may_probe and host in self.switched_on and not self.is_cut:
             self._answers.add(neighbour)
         return self.may_probe
@@ -144,6 +145,34 @@ def test_a_scan_of_unused_addresses_marks_nothing_and_costs_few_probes(office):
     office.traffic = set(range(100, 200))
     assert office.run(60) == []
     assert len(office.probes) == 30 * MAX_TARGETS
+
+
+def test_only_the_last_neighbour_that_answered_is_probed_and_all_after_a_miss(office):
+    office.set_up(has_gateway=True, has_other_router=True)
+    office.run(4)
+    office.probes = []
+    office.run(6)
+    assert office.probes == [GATEWAY] * 3
+    office.switched_on.remove(GATEWAY)
+    office.probes = []
+    assert office.run(8) == []
+    assert office.probes == [GATEWAY, GATEWAY, OTHER_ROUTER, PRINTER, OTHER_ROUTER, OTHER_ROUTER]
+
+
+def test_many_subnets_that_are_cut_off_get_ten_probes_a_second_and_are_all_marked(office):
+    subnets = list(office.subnet.subnets(prefixlen_diff=3))
+    if office.subnet.version == 6:
+        shared = LocalShares(ipv6=dict.fromkeys(subnets, True))
+    else:
+        shared = LocalShares(ipv4=tuple(Share(each, f"vlan{number}") for number, each in enumerate(subnets)))
+    office.monitor.set_layout(Layout(HostSettings(shared=shared), (), HostFacts(()), False))
+    office.traffic = {int(each[host]) - int(office.subnet[0]) for each in subnets for host in (1, 2, 3)}
+    office.switched_on = office.traffic
+    office.run(10, steps_per_second=64)
+    office.is_cut = True
+    office.run(12, steps_per_second=64)
+    assert len(office.monitor.impairments()) == len(subnets)
+    assert min(later - first for first, later in zip(office.probed_at, office.probed_at[10:], strict=False)) >= 1
 
 
 def test_the_mark_stays_without_traffic_and_clears_after_10_seconds_of_answers(office):
