@@ -110,6 +110,9 @@ class Paths(Scheduled):
                 self._context.grant_grace(self._context.daemon_down - message.down, now)
                 self._context.update(message)
                 return suspicions
+            case m.TunnelsPolled(udp_blocked=False) if self._context.udp_blocked:
+                self._context.update(message)
+                self._discount_own_outage(now)
             case m.PeerStatsRead():
                 self._context.update(message)
                 self._preshared.stats_changed(now)
@@ -140,6 +143,12 @@ class Paths(Scheduled):
             case _:
                 self._context.update(message)
         return []
+
+    def _discount_own_outage(self, now: float) -> None:
+        """UDP works again. The tunnels answer one by one, and the first would become the relay of all the others."""
+        self._context.grant_grace(self._context.silent, now)
+        self._detours.end_pauses()
+        self._tcp.withdraw_requests()
 
     def _send_sealed(self, to: NodeKey, payload: bytes) -> list[Message]:
         """If nothing can be sent, the question ends as unanswered."""

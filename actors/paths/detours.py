@@ -141,9 +141,12 @@ class Detours:
         """A node without UDP finds no relay until a tunnel over TCP answers (is not `silent`). Then ask at once."""
         by_tcp = frozenset(key for key in self._context.tcp.initiated if key not in self._context.silent)
         if by_tcp - self._tcp_relays:
-            for detour in self._detours.values():
-                detour.paused_until = 0.0
+            self.end_pauses()
         self._tcp_relays = by_tcp
+
+    def end_pauses(self) -> None:
+        for detour in self._detours.values():
+            detour.paused_until = 0.0
 
     def _negotiate(self, key: NodeKey, detour: Detour, now: float) -> list[Message]:
         """Ask for a relay while the direct path fails, and for the direct path once it works again."""

@@ -102,6 +102,11 @@ class TcpFallback:
     def forget_failures(self, members: Iterable[NodeKey]) -> None:
         self._backoffs.reset(*members)
 
+    def withdraw_requests(self) -> None:
+        """Ignore the agreements that are still to come."""
+        for key in self._asked:
+            self._transition(key, Event.ENDED)
+
     def act(self, schedule: Schedule) -> list[Message]:
         """Give up tunnels that do not answer or are not needed any more, and ask for those that are needed."""
         self._delays = {key: delay for key, delay in self._delays.items() if key in self._context.members}

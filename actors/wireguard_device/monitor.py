@@ -369,6 +369,9 @@ class TunnelMonitor:
         polled = self._reports.evaluate(stats, interface.planned, proven, now)
         test_steps = self._diagnoser.poll(stats, polled, in_use, now)
         udp_blocked = self._udp_tests.udp_blocked
+        if self._reports.last_report.udp_blocked and not udp_blocked:
+            # The attempts so far have failed for this node's own outage, and their pause could outlast `RETURN_GRACE`.
+            self._searches.forget_failures(self._searches.silent, now)
         diagnoses = self._diagnoses()
         polled = replace(polled, udp_restored=self._udp_restored, udp_blocked=udp_blocked, diagnoses=diagnoses)
 
