@@ -50,6 +50,9 @@ type node struct {
 	events   chan tun.Event
 	settings atomic.Pointer[linkSettings]
 
+	outgoing []byte   // The packet that Read took from the stack last.
+	unsent   splitter // What is left of it.
+
 	sampling  sync.Mutex
 	sampled   map[netip.Addr]bool
 	sampledAt time.Time
@@ -58,7 +61,6 @@ type node struct {
 func newNode(given options) *node {
 	n := &node{options: given, link: channel.New(queueLength, given.MTU, ""), events: make(chan tun.Event, 1)}
 	n.settings.Store(&linkSettings{})
-	n.link.SupportedGSOKind = stack.GVisorGSOSupported
 	n.stack = stack.New(stack.Options{
 		NetworkProtocols:   []stack.NetworkProtocolFactory{ipv4.NewProtocol, ipv6.NewProtocol},
 		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol, icmp.NewProtocol4, icmp.NewProtocol6},
@@ -73,7 +75,7 @@ func newNode(given options) *node {
 	timeWait := tcpip.TCPTimeWaitTimeoutOption(time.Second)
 	n.stack.SetTransportProtocolOption(tcp.ProtocolNumber, &timeWait)
 	n.stack.SetTransportProtocolHandler(tcp.ProtocolNumber, tcp.NewForwarder(n.stack, 0, maxHandshakes, n.accept).HandlePacket)
-	n.stack.CreateNIC(nic, n.link)
+	n.stack.CreateNIC(nic, offloadingLink{n.link})
 	n.stack.AddRoute(tcpip.Route{Destination: header.IPv4EmptySubnet, NIC: nic})
 	n.stack.AddRoute(tcpip.Route{Destination: header.IPv6EmptySubnet, NIC: nic})
 	return n
@@ -108,35 +110,66 @@ func (n *node) Events() <-chan tun.Event { return n.events }
 func (n *node) BatchSize() int           { return conn.IdealBatchSize }
 func (n *node) Close() error             { return nil }
 
-// Read waits for the stack's outgoing packets.
+// Read waits for the stack's outgoing packets. Only one goroutine may call it.
 func (n *node) Read(buffers [][]byte, sizes []int, offset int) (count int, _ error) {
-	for queued := n.link.ReadContext(context.Background()); queued != nil; queued = n.link.Read() {
-		data := buffers[count][offset:offset]
-		for _, part := range queued.AsSlices() {
-			data = append(data, part...)
+	for count < len(buffers) {
+		if n.unsent.hasMore {
+			sizes[count] = n.unsent.next(buffers[count][offset:])
+			count++
+			continue
 		}
-		queued.DecRef()
-		p := parse(data)
-		if mtu := n.mtuTo(p.destination); p.protocol == protocolTCP && len(data) > mtu {
+		p, mss, isTaken := n.takeOutgoing(count)
+		if !isTaken {
+			break
+		}
+		whole, isSegment := p.asSegment()
+		if !isSegment {
+			sizes[count] = copy(buffers[count][offset:], p.data)
+			count++
+		} else if parts, mtu := split(whole, mss), n.mtuTo(p.destination); parts.largestPart() <= mtu {
+			n.unsent = parts
+		} else {
 			n.deliver(tooBig(p, mtu))
 			continue
 		}
 		n.sample(p, p.destination)
-		sizes[count] = len(data)
-		if count++; count == len(buffers) {
-			break
-		}
 	}
 	noteBatch(count)
 	return count, nil
 }
 
+// takeOutgoing waits only if no packets are `ready` to leave. Its packet is valid until the next call.
+func (n *node) takeOutgoing(ready int) (p packet, mss int, isTaken bool) {
+	queued := n.link.Read()
+	if queued == nil && ready == 0 {
+		queued = n.link.ReadContext(context.Background())
+	}
+	if queued == nil {
+		return packet{}, 0, false
+	}
+	defer queued.DecRef()
+	n.outgoing = n.outgoing[:0]
+	for _, part := range queued.AsSlices() {
+		n.outgoing = append(n.outgoing, part...)
+	}
+	return parse(n.outgoing), int(queued.GSOOptions.MSS), true
+}
+
 // Write takes decrypted packets. The daemon judges new TCP connections in accept, and other requests here.
 func (n *node) Write(buffers [][]byte, offset int) (int, error) {
+	packets := make([]packet, 0, conn.IdealBatchSize)
 	for _, each := range buffers {
-		p := parse(each[offset:])
+		packets = append(packets, parse(each[offset:]))
+	}
+	for len(packets) > 0 {
+		p := packets[0]
+		packets = packets[1:]
 		n.sample(p, p.source)
-		switch {
+		switch first, isSegment := p.asSegment(); {
+		case isSegment:
+			joined, count := join(first, packets)
+			packets = packets[count:]
+			n.deliverView(joined)
 		case p.hasEchoID(n.EchoID) && !p.isEchoRequest():
 			n.Echo.send(p.data)
 		case p.protocol == protocolTCP, p.isICMPResponse(), p.hasEchoID(n.EchoID), p.hasEchoData(n.SelfTest):
@@ -158,9 +191,13 @@ func (n *node) mtuTo(destination netip.Addr) int {
 	return maxMessage
 }
 
-func (n *node) deliver(data []byte) {
-	queued := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(data)})
-	n.link.InjectInbound(family(parse(data).source), queued)
+func (n *node) deliver(data []byte) { n.deliverView(buffer.NewViewWithData(data)) }
+
+// deliverView gives the view to the stack, which releases it.
+func (n *node) deliverView(view *buffer.View) {
+	protocol := family(parse(view.AsSlice()).source)
+	queued := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithView(view)})
+	n.link.InjectInbound(protocol, queued)
 	queued.DecRef()
 }
 

@@ -18,6 +18,9 @@ const (
 	pollInterval = time.Second     // For noticing that a half-closed side has gone.
 )
 
+// copySize leaves room for headers, so that the stack sends what was read as one segment.
+const copySize = maxUnsplit - 1000
+
 // side is one of the two connections of a splice.
 type side struct {
 	net.Conn
@@ -47,7 +50,7 @@ func (s *side) Write(data []byte) (int, error) {
 
 // pump copies one direction. It returns whether the connection has ended without an error.
 func pump(to, from *side) bool {
-	_, err := io.Copy(to, from)
+	_, err := io.CopyBuffer(to, from, make([]byte, copySize))
 	if err != nil || from.wasReset() {
 		return false
 	}
