@@ -38,7 +38,7 @@ try_netstack = ! command -v go >/dev/null || make --silent netstack || echo 'Goi
 need_python = sh $(packaging)/needs.sh python $(PYTHON)
 kernel_wireguard = sh $(packaging)/needs.sh kernel-wireguard
 
-.PHONY: help docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines machine-packages test-arm test-versions test-all soak soak-day week fuzz mutants check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go netstack test-netstack python-packages demo-packages quick-packages test-packages
+.PHONY: help docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines machine-packages test-arm test-versions test-all soak soak-day week fuzz mutants check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go netstack test-netstack fuzz-netstack python-packages demo-packages quick-packages test-packages
 
 ## Run four nodes on this machine, and cut the power of their relay. KEEP=1 ends in a shell on a node.
 ## Where tunnels are forbidden it uses userspace networking if Go is there, or fails with REAL=1.
@@ -250,6 +250,11 @@ $(bin)/smeg-netstack: $(wildcard smeg/edges/netstack/go/*) | .venv/installed
 test-netstack: netstack
 	$(go) vet
 	$(go) test -vet=off -timeout=2m
+
+## Fuzz that helper's packet parser for MINUTES=5.
+fuzz-netstack:
+	@$(need_go)
+	$(go) test -run='^$$' -fuzz=FuzzOffload -fuzztime=$(or $(MINUTES),5)m
 
 ## Build the container image.
 image:
