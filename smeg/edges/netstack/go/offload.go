@@ -57,8 +57,14 @@ func (s segment) headerSize() int { return len(s.ip) + len(s.tcp) }
 
 // headerSum is the part of TCP's checksum that does not cover the content (RFC 9293, section 3.1).
 func (s segment) headerSum() uint16 {
-	size := uint16(len(s.tcp) + len(s.content))
-	return checksum.Checksum(s.tcp, header.PseudoHeaderChecksum(protocolTCP, inStack(s.source), inStack(s.destination), size))
+	var addresses []byte // Converting them for header.PseudoHeaderChecksum would cost more than the sum.
+	if s.source.Is4() {
+		addresses = s.ip[12:header.IPv4MinimumSize]
+	} else {
+		addresses = s.ip[8:header.IPv6MinimumSize]
+	}
+	pseudoHeader := checksum.Checksum(addresses, checksum.Combine(protocolTCP, uint16(len(s.payload))))
+	return checksum.Checksum(s.tcp, pseudoHeader)
 }
 
 // copyHeaders starts a segment with the headers of s that fills all of `data`. Its content and checksum are still missing.
