@@ -49,8 +49,8 @@ from actors.runtime.interface import Runtime
 from smeg import messages as m
 from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved
 from smeg.edges.firewalls.direct_access import DirectAccessCheck
-from smeg.edges.firewalls.nftables import has_kill_switch
 from smeg.edges.netlink.host_watch import HostWatch
+from smeg.edges.netlink.nftables_objects import has_kill_switch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.host_plan import HostFacts, HostPlan, HostSettings

@@ -15,8 +15,9 @@ from smeg.api.qr import QrField, QrOption, qr_field
 from smeg.client.accepted_domains import domains_for_newcomers, up_command
 from smeg.client.codes.code_offering import watch_code
 from smeg.client.guests import check_newcomer
-from smeg.client.inviting import CODE_SECONDS, create_token, fetch_tokens, handing_over
+from smeg.client.inviting import CODE_SECONDS, create_token, handing_over
 from smeg.client.join_codes import new_join_code
+from smeg.client.token_list import fetch_tokens
 from smeg.commands.declaration import Http
 from smeg.commands.invitations import CANCEL_TOKEN, AdmissionArguments, CheckedNewcomer, InviteRequest, NewToken, Tokens
 from smeg.commands.values import Changed, InMesh, ProblemRow

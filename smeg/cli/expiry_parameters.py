@@ -13,8 +13,8 @@ import click
 from smeg.cli.parameters import Duration
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.invitations import NewcomerOptions
+from smeg.commands.values import NEVER
 from smeg.errors import LocalError
-from smeg.model.devices.device_list import NEVER
 
 _YEAR = 365 * 24 * 3600
 _YEARS_AND_MONTHS = re.compile(

@@ -10,8 +10,8 @@ import sys
 from smeg.cli.output import confirm, name_and_id
 from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.commands.members import IDENTIFY
+from smeg.commands.values import MIN_ID_PREFIX
 from smeg.errors import LocalError
-from smeg.model.membership.name_resolution import MIN_ID_PREFIX
 
 
 def confirm_id_prefix(

@@ -67,8 +67,8 @@ COMMANDS = {
         CommandEntry("inventory", "monitoring.inventories", "Print the members of MESH as an inventory for Ansible."),
     ),
     "Admins": (
-        CommandEntry("list-tokens", "membership.invite", "List the join tokens of MESH that are still valid."),
-        CommandEntry("cancel-token", "membership.invite", "Cancel a join token, by its ID from `list-tokens`."),
+        CommandEntry("list-tokens", "membership.tokens", "List the join tokens of MESH that are still valid."),
+        CommandEntry("cancel-token", "membership.tokens", "Cancel a join token, by its ID from `list-tokens`."),
         CommandEntry("history", "access.history", "Show the audit log: joins, evictions and changes by admins."),
         CommandEntry("admin", "access.admins", "List, add or remove admins, who can invite and evict."),
         CommandEntry("root", "access.root_key", "Move the root key, which appoints admins, to a safe place."),

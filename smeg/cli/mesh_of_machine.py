@@ -15,8 +15,8 @@ from smeg.cli.program import report
 from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.commands.members import IDENTIFY
 from smeg.commands.meshes import LIST_MESHES
+from smeg.commands.values import MIN_ID_PREFIX
 from smeg.errors import LocalError
-from smeg.model.membership.name_resolution import MIN_ID_PREFIX
 
 
 def mesh_of_machine[F: Callable[..., Any]](*parameters: str) -> Callable[[F], F]:

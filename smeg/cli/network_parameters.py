@@ -54,6 +54,3 @@ def mesh_ipv4_network(text: str) -> str:
         return str(parse_mesh_network(text))
     except ValueError as error:
         raise click.BadParameter(f"{error}; choose one such as 10.20.0.0/16") from None
-
-
-owner_option = click.option("--owner", metavar="NAME", help="The person who owns it, for `user:NAME` in the ACL.")

@@ -42,6 +42,9 @@ def config_option[F: Callable[..., Any]](command: F) -> F:
     return click.option("--config", "config_file", type=FILE, metavar="FILE", help=text)(command)
 
 
+owner_option = click.option("--owner", metavar="NAME", help="The person who owns it, for `user:NAME` in the ACL.")
+
+
 def output_option[F: Callable[..., Any]](text: str) -> Callable[[F], F]:
     """The option --output with this help text. Its value is None for standard output."""
 
@@ -132,7 +135,7 @@ def _device_names(context: click.Context) -> list[str]:
 
 def _token_ids(context: click.Context) -> list[str]:
     # Imported late: only tab completion needs it.
-    from smeg.client.inviting import fetch_tokens
+    from smeg.client.token_list import fetch_tokens
 
     ask = partial(_ask_for_completion, context)
     token_lists = (fetch_tokens(ask, mesh, everything=False) for mesh in _chosen_meshes(context))

@@ -12,12 +12,14 @@ import click
 import orjson
 
 from smeg.commands.declaration import Call, Fields
+from smeg.errors import LocalError
 
 TABLE = "table"
 MACHINE_FORMATS = ("json", "yaml")
 FORMATS = (TABLE, *MACHINE_FORMATS)
 DAEMON_ABSENT = frozenset({"daemon-not-running", "daemon-stopped", "daemon-stopping", "not-ready", "timeout"})
 """The error codes which mean that the daemon is not running, or is still starting."""
+_NOT_LISTENING = ("daemon-not-running", "down")
 _DEFAULT_TIMEOUT_SECONDS = 10.0
 
 
@@ -40,7 +42,7 @@ class CliSettings:
     has_one_mesh: bool = False
     """Whether the command has found that this node is in at most one mesh."""
     has_asked: bool = False
-    """Whether the command has sent a request to the daemon."""
+    """Whether the command has sent a request, and a daemon was there to receive the last one."""
 
     def timeout_or(self, default: float) -> float:
         return default if self.timeout is None else self.timeout
@@ -74,7 +76,11 @@ class CliSettings:
         from smeg.edges.control import send
 
         self.has_asked = True
-        return send(self.control_socket, call, self.timeout_or(max(timeout, call.timeout_seconds)))
+        try:
+            return send(self.control_socket, call, self.timeout_or(max(timeout, call.timeout_seconds)))
+        except LocalError as error:
+            self.has_asked = error.problem.code not in _NOT_LISTENING
+            raise
 
     def show[R: Fields](self, result: R, view: Callable[[R], None]) -> None:
         if self.machine_format is None:

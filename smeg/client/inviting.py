@@ -1,4 +1,4 @@
-"""Creates and lists join tokens, and serves short codes: one-time passwords with which a new node fetches a token."""
+"""Creates join tokens, and serves short codes: one-time passwords with which a new node fetches a token."""
 
 from __future__ import annotations
 
@@ -15,12 +15,10 @@ from smeg.commands.declaration import Ask
 from smeg.commands.invitations import (
     CANCEL_TOKEN,
     INVITE,
-    LIST_TOKENS,
     AdmissionArguments,
     InviteRequest,
     NewToken,
     TokenRow,
-    Tokens,
 )
 from smeg.commands.members import MEMBERS
 from smeg.commands.node import STATUS
@@ -134,10 +132,3 @@ def private_address_note(ask: Ask, code: Code) -> str:
         f"{host} is a private address. For a machine in another network, type after the @ the address by which `ssh` "
         f"reaches this machine from there. Any router in between has to forward {in_words(inviter_ports(gossip, port))}"
     )
-
-
-def fetch_tokens(ask: Ask, mesh: str, everything: bool) -> Tokens:
-    result = ask(LIST_TOKENS({"mesh": mesh}))
-    rows = [row for row in result["tokens"] if everything or row["state"] == "valid"]
-    others = [row for row in result["other_tokens"] if everything or row["state"] == "valid"]
-    return {**result, "tokens": rows, "other_tokens": others}

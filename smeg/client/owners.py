@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple, TypedDict
 
-from smeg.acl.mentions import mentions
-from smeg.client.inviting import fetch_tokens
+from smeg.client.token_list import fetch_tokens
 from smeg.commands.admins import ADMIN_LIST, ADMIN_REMOVE, AdminRow, RemovedAdmin
 from smeg.commands.declaration import Ask
 from smeg.commands.invitations import CANCEL_TOKEN
@@ -23,8 +22,7 @@ from smeg.commands.owners import (
 from smeg.commands.rules import RULES
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem, suppress_codes
-from smeg.model.settings.owners import SIGNED_IN, WHO_IS_WHO, Owner, is_called
-from smeg.model.settings.tags import GUEST
+from smeg.model.settings.owners import GUEST, SIGNED_IN, WHO_IS_WHO, Owner, is_called
 from smeg.util.dns_labels import label_or_text
 from smeg.util.replacing import replace
 
@@ -96,6 +94,9 @@ def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
 
 def rules_naming(ask: Ask, mesh: str, access: OwnerAccess) -> list[NamingLine]:
     """The lines of the access rules that name this person. Raises `LocalError`."""
+    # Imported late: it loads the parser of the rules, which `smeg-cli owners` does not need.
+    from smeg.acl.mentions import mentions
+
     held: list[OwnedMachine | OwnedToken | OwnedRole | OwnedReach] = [*access.machines, *access.tokens]
     held += [*access.admin_roles, *filter(None, [access.reach])]
     names = {f"tag:{access.id}", *(f"user:{each['owner']}" for each in held)}

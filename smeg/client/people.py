@@ -20,10 +20,9 @@ from smeg.commands.owners import (
     ReachChange,
 )
 from smeg.commands.values import Changed, ProblemRow, problem_row
-from smeg.crdt.inventory import State
 from smeg.errors import LocalError, Problem
-from smeg.model.settings.owners import SIGNED_IN, ordinary_tags, without_owner
-from smeg.model.settings.tags import GUEST
+from smeg.model.membership.access_state import State
+from smeg.model.settings.owners import GUEST, SIGNED_IN, ordinary_tags, without_owner
 
 
 class PersonRow(TypedDict):

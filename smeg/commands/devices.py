@@ -14,6 +14,8 @@ from smeg.commands.values import Changed, Constraints, InMesh, MeshName, Problem
 
 MAX_DEVICE_LIFETIME = 10 * 365 * 24 * 3600
 """The longest lifetime of a device, in seconds."""
+SECOND_DNS_REASON = "a file from before 2.0 may name a second DNS server, which hides the mesh's names from Android"
+"""The only reason for a new file that is a possibility, because a file's default DNS servers are not recorded."""
 _Lifetime = Annotated[int, Constraints("duration", low=1, high=MAX_DEVICE_LIFETIME, example=2592000)]
 
 

@@ -6,6 +6,8 @@ from smeg.errors import Problem
 
 SHORT_ID_LENGTH = 12
 """How many characters of an id users see. The daemon accepts any unique prefix of an id."""
+MIN_ID_PREFIX = 4
+"""The length from which an id prefix competes with names. Shorter names match many ids by chance."""
 NEVER = 253_370_764_800
 """The expiry of a device that does not expire: the year 9999, which all software can still show as a date."""
 ValueFormat = Literal[

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from enum import StrEnum
 from functools import cached_property
 from ipaddress import IPv6Address
 
@@ -27,6 +26,8 @@ from smeg.documents.removes import NodeEviction
 from smeg.documents.restrictions import Restriction
 from smeg.model.devices import device_list
 from smeg.model.devices.device_list import Device
+from smeg.model.membership.access_state import LAST_RANK as LAST_RANK
+from smeg.model.membership.access_state import State as State
 from smeg.model.membership.annex_table import annexes_with_label
 from smeg.model.membership.name_resolution import Candidate, names_of
 from smeg.model.mesh_facts import MeshFacts
@@ -34,35 +35,6 @@ from smeg.model.settings import restrictions, tags
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.owners import SIGNED_IN, Owner, owners_of
 from smeg.util.replacing import replace
-
-
-class State(StrEnum):
-    PRESENT = "present"
-    QUARANTINED = "quarantined"
-    EXPIRED = "expired"
-    HIDDEN = "hidden"
-    """An offline ephemeral member."""
-    FORGOTTEN = "forgotten"
-    LAPSED = "lapsed"
-    """A node whose certificate has expired or is void. It may have another one, or an admin's key."""
-    LEFT = "left"
-    UNSERVED = "unserved"
-    """A device that no present peer serves, usually because its peer is absent."""
-    REMOVED = "removed"
-    """A device that has tags, but that its peer lists no more. An old backup of the peer still has it."""
-
-    @property
-    def rank(self) -> int:
-        """Among namesakes, a name means those with the lowest rank. It is 0 for all that `members` shows."""
-        return _RANKS.get(self, LAST_RANK)
-
-    @property
-    def is_departed(self) -> bool:
-        return self.rank == LAST_RANK
-
-
-_RANKS = {State.PRESENT: 0, State.QUARANTINED: 0, State.EXPIRED: 0, State.HIDDEN: 1, State.FORGOTTEN: 2}
-LAST_RANK = 3
 
 
 class NodeEntry(Struct, frozen=True):

@@ -13,7 +13,7 @@ from smeg.config.command_keys import exit_exception
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import load_exit_override
 from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved, load_kill_switch
-from smeg.edges.firewalls.nftables import has_kill_switch
+from smeg.edges.netlink.nftables_objects import has_kill_switch
 from smeg.edges.system.daemon_user import is_daemon_user
 from smeg.errors import LocalError
 from smeg.model.routes.exit_choice import MAX_EXCEPTIONS, USER_PREFIX, ExitExceptions, ExitOverride

@@ -19,6 +19,7 @@ from tests.helpers.nodes import GENEROUS, ask_daemon, daemon_answers, wait_for
 HEADROOM = 0.01
 VERBOSE = {"PYTHONVERBOSE": "1"}
 """Python then reports each import on standard error."""
+OF_THE_DAEMON = {"pyroute2", "smeg.config", "smeg.crdt", "smeg.documents.records", "smeg.messages", "yaml"}
 # The helper is a fork of the daemon, so it starts with the modules that are loaded at this call.
 UNTIL_THE_FORK = """
 import sys
@@ -91,4 +92,18 @@ def test_a_daemon_with_a_mesh_and_the_command_status(world: World) -> None:
     assert "home" in status.stdout, status.stderr
     daemon.kill9()
     log = (host.folder / "smeg-node.log").read_text(errors="replace")
+    assert "import 'pyroute2.iproute'" not in log, "pyroute2's own sockets cost 7 MiB"
     check({"modules-of-daemon": modules(log), "modules-of-status": modules(status.stderr)}, HEADROOM)
+
+
+def test_commands_that_only_list_leave_the_code_of_the_daemon_alone(world: World) -> None:
+    host = world.host("listing")
+    (host.folder / "node.yaml").write_text("stateDir: /run/home/state\nbackend: dry-run\n")
+    host.start(["smeg-node", "--config", "node.yaml"])
+    wait_for("the daemon answers", lambda: daemon_answers(host), 10)
+    ask_daemon(host, "new-mesh", name="home")
+    for line in ("device list", "name list", "list-tokens", "owners", "history", "status --socket /run/home/none"):
+        command = ["smeg-cli", "--timeout", f"{GENEROUS:g}", *line.split()]
+        result = host.run(command, env=VERBOSE, timeout=GENEROUS, check=False)
+        loaded = set(re.findall(r"import '([\w.]+)' #", result.stderr))
+        assert (result.returncode, loaded & OF_THE_DAEMON) == (int("--socket" in line), set()), line

@@ -8,10 +8,11 @@ import pytest
 
 from actors.control.reports.members.device_files import DeviceFiles
 from actors.control.reports.shared.mesh_view import MeshView
+from smeg.commands.devices import SECOND_DNS_REASON
 from smeg.documents.addresses import overlay_prefix
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device
-from smeg.model.devices.files import SECOND_DNS_REASON, FileInputs, FileOptions
+from smeg.model.devices.files import FileInputs, FileOptions
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share

@@ -17,7 +17,7 @@ from actors.host.edges.sysctl_manager import SysctlManager
 from actors.host.layout import GLOBAL_FORWARDING
 from actors.host.outcome import ApplyResult
 from scenarios.real.sysctls import add_namespace
-from smeg.cli.network.kill_switch import is_kill_switch_on
+from smeg.cli.network.kill_switch_check import is_kill_switch_on
 from smeg.config.configuration import Config
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.errors import LocalError

@@ -189,7 +189,7 @@ assert not loopback_accepts_relayed()
 assert sysctls().restore_all_except(()) is None
 """
 FAILED_REMOVAL = """
-from smeg.edges.firewalls.nftables import has_table
+from smeg.edges.netlink.nftables_objects import has_table
 subprocess.run("nft add table netdev smeg-relay-7", shell=True, check=True)
 rules = RelayOffload(7)
 subprocess.run("mount --bind /bin/false $(command -v nft)", shell=True, check=True)

@@ -11,7 +11,7 @@ import orjson
 import pytest
 
 from scenarios.simulated.simulation import Host
-from smeg.cli.access.history import verify_history
+from smeg.cli.access.history_file import verify_history
 from smeg.crdt.history import entries
 from smeg.documents.admin_documents import seal_evict
 from smeg.documents.keys import base64, from_base64

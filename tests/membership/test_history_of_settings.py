@@ -11,7 +11,7 @@ from typing import Any
 import orjson
 import pytest
 
-from smeg.cli.access.history import verify_history
+from smeg.cli.access.history_file import verify_history
 from smeg.crdt.history import entries
 from smeg.documents.signed_settings import seal_setting
 from smeg.model.devices.evictions import setting_name

@@ -14,7 +14,8 @@ from msgspec import Struct
 
 from smeg import messages as m
 from smeg.acl.log_table import KEPT_SECONDS, TABLE_PREFIX, Ages, interpret, log_sets, log_table_for, log_table_name
-from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, removal_script, table_names
+from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, removal_script
+from smeg.edges.netlink.nftables_objects import table_names
 from smeg.edges.system.commands import run
 from smeg.model.host_setup.connection_log import ConnectionLog, NotRecorded
 from smeg.model.host_setup.kernel_routing import Address

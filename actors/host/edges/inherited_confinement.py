@@ -8,7 +8,8 @@ from ipaddress import IPv6Network
 from actors.host.confinement import CONFINED_SET, CONFINING_CHAIN
 from actors.host.edges import table_holder
 from actors.host.edges.orphaned_holders import NO_NFTABLES
-from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, has_chain
+from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS
+from smeg.edges.netlink.nftables_objects import has_chain
 from smeg.edges.system.commands import run
 from smeg.model.host_setup.nft_text import TABLE
 

@@ -33,7 +33,8 @@ from smeg.edges.disk.shares_file import load_shares
 from smeg.edges.disk.state_files import KILL_SWITCH, LIFTED_KILL_SWITCH, StateFile
 from smeg.edges.disk.symlinks import refuse_link
 from smeg.edges.exit_setting import with_exit_override
-from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, has_kill_switch
+from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS
+from smeg.edges.netlink.nftables_objects import has_kill_switch
 from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.interfaces import mesh_interfaces

@@ -23,8 +23,9 @@ from smeg.edges.disk.saved_kill_switch import (
     is_kill_switch_saved,
     save_kill_switch,
 )
-from smeg.edges.firewalls.nftables import has_kill_switch, replacement_script
+from smeg.edges.firewalls.nftables import replacement_script
 from smeg.edges.firewalls.opening import Firewalls
+from smeg.edges.netlink.nftables_objects import has_kill_switch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem

@@ -12,7 +12,8 @@ from collections.abc import Collection, Iterable
 from actors.host.edges.owned_tables import OwnedTables
 from actors.host.packet_path import EXIT_CHAINS
 from smeg.acl.nft_table import FORWARD_CHAIN, TARGETS_CHAIN, closed_filter, pausing_filter
-from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, has_chain, nft_error, removal_script
+from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, nft_error, removal_script
+from smeg.edges.netlink.nftables_objects import has_chain
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.errors import translate_errors

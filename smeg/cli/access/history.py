@@ -7,14 +7,12 @@ periodically sign a list of the entries, so that a missing entry can be detected
 from __future__ import annotations
 
 import sys
-import time
 from collections.abc import Sequence
 from itertools import groupby
 from pathlib import Path
 from typing import TypedDict
 
 import click
-import orjson
 
 from smeg.cli.output import Cell, local_time, print_message, sanitise, show_rows
 from smeg.cli.parameters import MESH, MeshArgument, only_mesh
@@ -22,15 +20,7 @@ from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.admins import HISTORY, History, HistoryRow
 from smeg.commands.values import SHORT_ID_LENGTH
-from smeg.crdt.document_store import DocumentStore
-from smeg.crdt.history import history_as_json
-from smeg.documents.keys import from_base64
-from smeg.documents.verifier import Verifier
-from smeg.edges.system.user_files import PRIVATE, new_file
-from smeg.errors import LocalError
 
-FILE_TYPE = "history"
-"""The value of the field `smegmesh` in an exported file."""
 _SENTENCES = {
     "admitted": "{signer} added {subject}",
     "changed": "{signer} updated the certificate of {subject}",
@@ -84,6 +74,9 @@ def history(settings: CliSettings, mesh: str | None, export_to: Path | None, to_
     if to_verify is not None:
         if export_to is not None:
             raise click.UsageError("--verify reads a file, and --export writes one: use one of them")
+        # Imported late: it loads the document store, which takes as long as the rest of this command.
+        from smeg.cli.access.history_file import verify_history
+
         result, invalid = verify_history(to_verify, mesh)
         file_fields["invalid"] = invalid
     else:
@@ -91,36 +84,14 @@ def history(settings: CliSettings, mesh: str | None, export_to: Path | None, to_
         result = settings.ask(HISTORY({"mesh": mesh, "documents": export_to is not None}))
 
     if export_to is not None:
-        with new_file(export_to, PRIVATE) as write:
-            write(orjson.dumps({"smegmesh": FILE_TYPE, "mesh": result["mesh"], "documents": result["documents"]}))
+        from smeg.cli.access.history_file import export_history
+
+        export_history(result, export_to)
         file_fields["file"] = str(export_to)
 
     without_documents = {name: value for name, value in result.items() if name != "documents"}
     settings.show({**without_documents, **file_fields}, lambda _: _show_history(result, file_fields))
     return UNHEALTHY if result["missing"] or file_fields.get("invalid") else 0
-
-
-def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:
-    """Verify a file's signatures up to the root key. Returns its history and the number of invalid documents."""
-    try:
-        content = orjson.loads(source.read_bytes())
-        if content["smegmesh"] != FILE_TYPE:
-            raise ValueError
-        mesh_id = str(content["mesh"])
-        documents = [from_base64(text) for text in content["documents"]]
-    except ValueError, LookupError, TypeError:
-        hint = "give one from `smeg-cli history --export FILE`"
-        raise LocalError("bad-history", f"{source} is not the history of a mesh", hint) from None
-    if mesh is not None and not mesh_id.startswith(mesh):
-        raise LocalError("other-mesh", f"{source} is about the mesh {mesh_id}", "with --verify, MESH is an id")
-
-    store = DocumentStore(mesh_id, Verifier())
-    now = int(time.time())
-    # A document that precedes its signer's certificate is deferred, so verify those in a second pass.
-    deferred = store.accept_documents(documents, now).waiting
-    still_deferred = store.accept_documents(deferred, now).waiting
-    invalid = len(still_deferred) + sum(store.refused.values())
-    return history_as_json(store), invalid
 
 
 def _show_history(result: History, file_fields: _FileFields) -> None:

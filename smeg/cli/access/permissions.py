@@ -10,9 +10,9 @@ from smeg.cli.guest_warning import warn_of_tunnels_lost_to_guest
 from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.membership.removal_warnings import report_cancelled_tokens, warn_of_lost_devices
 from smeg.cli.mesh_of_machine import mesh_of_machine
-from smeg.cli.network_parameters import owner_option, prefix, tag
+from smeg.cli.network_parameters import prefix, tag
 from smeg.cli.output import local_time, name_and_id
-from smeg.cli.parameters import NODE, ReplaceableArgument
+from smeg.cli.parameters import NODE, ReplaceableArgument, owner_option
 from smeg.cli.program import report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.people import grant_reach, revoke_reach

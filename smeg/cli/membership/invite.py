@@ -1,4 +1,4 @@
-"""Implements `smeg-cli invite`, `list-tokens` and `cancel-token`, which manage join tokens and short codes.
+"""Implements `smeg-cli invite`, which creates join tokens and short codes.
 
 The daemon signs a token. A short code is a one-time password with which the new machine fetches a token from this one
 (a SPAKE2 exchange). `join.py` is the other machine's side.
@@ -7,18 +7,16 @@ The daemon signs a token. A short code is a one-time password with which the new
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
 import click
 from click.core import ParameterSource
 
 from smeg.cli.expiry_parameters import lasts_option, set_lasts
 from smeg.cli.guest_warning import warn_of_tunnels_lost_to_guest
-from smeg.cli.network_parameters import owner_option, prefix, tag
-from smeg.cli.output import Cell, local_time, show_rows
-from smeg.cli.parameters import TOKEN_ID, Duration, mesh_argument, one_of, output_option
+from smeg.cli.network_parameters import prefix, tag
+from smeg.cli.output import local_time
+from smeg.cli.parameters import Duration, mesh_argument, one_of, output_option, owner_option
 from smeg.cli.program import report, report_with_hint, show_done, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.reach import ignored_yes_option, reach_option, report_reach
@@ -26,14 +24,13 @@ from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
 from smeg.client.accepted_domains import domains_for_newcomers, up_command
 from smeg.client.guests import check_newcomer
-from smeg.client.inviting import CODE_SECONDS, create_token, default_role_warnings, fetch_tokens, handing_over
+from smeg.client.inviting import CODE_SECONDS, create_token, default_role_warnings, handing_over
 from smeg.client.join_codes import new_join_code
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
-from smeg.commands.invitations import CANCEL_TOKEN, TOKEN_HOURS, AdmissionArguments, InviteRequest, NewToken, Tokens
+from smeg.commands.invitations import TOKEN_HOURS, AdmissionArguments, InviteRequest, NewToken
 from smeg.commands.members import RoleName
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.user_files import PRIVATE, new_file
-from smeg.model.settings.owners import ordinary_tags
 from smeg.util.notation import duration_text
 
 
@@ -186,55 +183,3 @@ def _print_code(settings: CliSettings, admission: AdmissionArguments, qr: bool, 
         report("hint", "the code works once, for ten minutes, while this machine is running")
         if note:
             report("hint", note)
-
-
-@click.command()
-@mesh_argument
-@click.option("--all", "everything", is_flag=True, help="Show expired, cancelled and used tokens, too.")
-@with_settings
-def list_tokens(settings: CliSettings, mesh: str, everything: bool) -> None:
-    """List the join tokens of MESH that are still valid.
-
-    Another admin's unused token is known here only if it has an owner, tags or temporary access. A short code is valid
-    for ten minutes, but its token is listed for an hour.
-    """
-    settings.show(fetch_tokens(settings.ask, mesh, everything), _show_tokens)
-
-
-def _uses_text(token: Mapping[str, Any]) -> str:
-    """Only the admin that has created a token knows how many uses it has."""
-    used = token.get("used", 0)
-    return f"{used} of {token.get('uses', '?')}"
-
-
-def _show_tokens(result: Tokens) -> None:
-    rows: list[Mapping[str, Any]] = [*result["tokens"], *result["other_tokens"]]
-    columns: dict[str, Cell[Mapping[str, Any]]] = {
-        "TOKEN": "id",
-        "STATE": "state",
-        "EXPIRES": lambda row: local_time(row.get("expires")),
-        "USED": _uses_text,
-        "BY": lambda row: ", ".join(row.get("used_by") or ()),
-    }
-    if any(row.get("ends") for row in rows):
-        columns["ACCESS ENDS"] = lambda row: local_time(row.get("ends"))
-    if any("owner" in row for row in rows):
-        columns["OWNER"] = "owner"
-    if any(ordinary_tags(row.get("tags", ())) for row in rows):
-        columns["TAGS"] = lambda row: ",".join(ordinary_tags(row.get("tags", ())))
-    show_rows(rows, columns)
-    if not rows:
-        report("note", "no valid token is known here; an unused one may be known only to the admin that created it")
-
-
-@click.command()
-@mesh_argument
-@click.argument("token", type=TOKEN_ID, metavar="ID")
-@with_settings
-def cancel_token(settings: CliSettings, mesh: str, token: str) -> None:
-    """Cancel a join token, by its ID from `list-tokens`.
-
-    Nobody can join with the token any more. Nodes that have already joined stay members.
-    """
-    result = settings.ask(CANCEL_TOKEN({"mesh": mesh, "token": token}))
-    show_done(settings, result, f"nobody can join {mesh} with the token {result['id']} any more")

@@ -74,8 +74,8 @@ def _own_status(settings: CliSettings, mesh: str | None) -> int:
         result = settings.ask(STATUS({"mesh": mesh}))
     except LocalError as error:
         if error.problem.code in (*DAEMON_ABSENT, "down"):  # The code `down` follows `smeg-cli down`.
-            # Imported late: it loads pyroute2, which takes longer than the rest of this command.
-            from smeg.cli.network.kill_switch import warn_of_kill_switch
+            # Imported late: a running daemon reports the kill switch itself.
+            from smeg.cli.network.kill_switch_check import warn_of_kill_switch
 
             warn_of_kill_switch()
         raise

@@ -2,33 +2,25 @@
 
 A device's "file" is its wg-quick configuration. An optional second file connects to a spare peer.
 A shared subnet may also have a mapped subnet (1:1 NAT).
+
+Commands that change a device import their workflows late, which would double the run time of `device list`.
 """
 
 from __future__ import annotations
 
-import os
-import shlex
-import sys
 import time
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack
-from pathlib import Path
-from typing import TypedDict, Unpack
+from typing import TYPE_CHECKING, Unpack
 
 import click
-import msgspec
 
 from smeg.cli.expiry_parameters import LASTS, Expiry
 from smeg.cli.mesh_of_machine import mesh_of_machine
-from smeg.cli.network_parameters import owner_option
 from smeg.cli.output import Cell, ago, cell_text, local_time, show_rows, size_text
-from smeg.cli.parameters import DEVICE, NODE, mesh_argument, output_option
+from smeg.cli.parameters import DEVICE, NODE, mesh_argument, output_option, owner_option
 from smeg.cli.program import report, shared_options, show_done, show_warning, with_settings
-from smeg.cli.qr import print_qr_code
-from smeg.cli.reach import ignored_yes_option, reach_option, report_reach
+from smeg.cli.reach import ignored_yes_option, reach_option
 from smeg.cli.settings import CliSettings
-from smeg.client.device_file_names import MAX_TUNNEL_NAME, SPARE_SUFFIX, is_valid_file_name
-from smeg.client.devices import NewFiles, locate_device, new_device, remove_device
 from smeg.commands.devices import (
     DISABLE_DEVICE,
     ENABLE_DEVICE,
@@ -37,14 +29,15 @@ from smeg.commands.devices import (
     MAX_DEVICE_MTU,
     MIN_DEVICE_MTU,
     PREPARE_DEVICE,
+    SECOND_DNS_REASON,
     DeviceList,
-    DeviceOptions,
 )
 from smeg.commands.members import DeviceRow
-from smeg.edges.system.user_files import PRIVATE, new_file
-from smeg.model.devices.device_list import NEVER
-from smeg.model.devices.files import SECOND_DNS_REASON
+from smeg.commands.values import NEVER
 from smeg.model.settings.owners import ordinary_tags
+
+if TYPE_CHECKING:
+    from smeg.cli.network.device_files import FileValues
 
 _FILE_OPTIONS = (
     output_option("Write a file for the apps of Windows and macOS, such as laptop.conf."),
@@ -70,25 +63,6 @@ _FILE_OPTIONS = (
                  help="When the device is removed for good: a duration such as 12h or 30d, a time as in `device list`, "
                      "or `never` (the default for a new device)."),
 )  # fmt: skip
-
-
-class _FileValues(TypedDict):
-    """The values of MESH, NAME and `_FILE_OPTIONS`."""
-
-    mesh: str
-    name: str
-    output: Path | None
-    qr: bool
-    exit: bool | None
-    networks: tuple[str, ...]
-    endpoint: str | None
-    mtu: int | None
-    dns: tuple[str, ...]
-    spare: str | None
-    tags: tuple[str, ...]
-    owner: str | None
-    public_key: str | None
-    expires: int | None
 
 
 def _file_options[F: Callable[..., None]](command: F) -> F:
@@ -118,7 +92,7 @@ def add(
     peer: str | None,
     lasts: int | None,
     reach: tuple[str, ...],
-    **values: Unpack[_FileValues],
+    **values: Unpack[FileValues],
 ) -> None:
     """Add a phone or computer that connects to a peer with the WireGuard app.
 
@@ -127,7 +101,9 @@ def add(
 
     The device can reach members by name, shared subnets and bridged meshes. `smeg-cli device remove NAME` removes it.
     """
-    _issue_files(settings, values, is_renewal=False, peer=peer, lasts=lasts, reach=list(reach) or None)
+    from smeg.cli.network.device_files import issue_files
+
+    issue_files(settings, values, is_renewal=False, peer=peer, lasts=lasts, reach=list(reach) or None)
 
 
 @devices_group.command()
@@ -136,13 +112,16 @@ def add(
 @_file_options
 @click.option("--no-spare", is_flag=True, help="Remove the spare peer, and make no second file.")
 @with_settings
-def renew(settings: CliSettings, no_spare: bool, **values: Unpack[_FileValues]) -> None:
+def renew(settings: CliSettings, no_spare: bool, **values: Unpack[FileValues]) -> None:
     """Create a new key and WireGuard file for a device, and revoke its old key.
 
     The device keeps its name, its IPv4 address, its expiry, and the options that you do not give again. The value
     `auto` resets --networks, --endpoint or --dns. Run this on an admin, or on the device's peer if the device has no
     tags and does not appear in the access rules.
     """
+    from smeg.cli.network.device_files import issue_files
+    from smeg.client.devices import locate_device
+
     if no_spare and values["spare"]:
         raise click.UsageError("give either --spare or --no-spare")
     if no_spare:
@@ -151,151 +130,7 @@ def renew(settings: CliSettings, no_spare: bool, **values: Unpack[_FileValues]) 
         peer, name = locate_device(settings.ask, values["mesh"], values["name"])
         current = peer.ask(PREPARE_DEVICE({"mesh": values["mesh"], "name": name, "renew": True}))
         values["spare"] = current["spare_id"] or None
-    _issue_files(settings, values, is_renewal=True)
-
-
-def _issue_files(
-    settings: CliSettings,
-    values: _FileValues,
-    *,
-    is_renewal: bool,
-    peer: str | None = None,
-    lasts: int | None = None,
-    reach: list[str] | None = None,
-) -> None:
-    """Add or renew a device, and write or print its files. If that output fails, a new device is removed again."""
-    output, qr, public_key = values["output"], values["qr"], values["public_key"]
-    options = _device_options(values, peer)
-    if lasts == NEVER:
-        options["never_expires"] = True
-        lasts = None
-    has_spare = bool(options.get("spare"))
-    is_text_output = settings.machine_format is None
-    prints_files = output is None and is_text_output
-    as_qr = _choose_qr(qr=qr, prints_files=prints_files, has_private_key=public_key is None, has_spare=has_spare)
-    paths = _output_paths(output, has_spare)
-    shown_warnings: list[str] = []
-
-    def warn(warnings: list[str]) -> None:
-        if is_text_output:
-            shown_warnings.extend(warnings)
-            _warn_and_confirm(warnings, may_prompt=as_qr)
-
-    with ExitStack() as stack:
-        # Create the files first, so that an unwritable path fails before the daemon changes anything.
-        writers = [stack.enter_context(new_file(path, PRIVATE)) for path in paths]
-        files = stack.enter_context(new_device(settings.ask, options, public_key, is_renewal, warn, lasts, reach=reach))
-        for write, text in zip(writers, _texts_by_heading(files).values(), strict=False):
-            write(text)
-        settings.show(_json_result(files, paths), lambda _: _print_files(files, paths, as_qr))
-        sys.stdout.flush()
-        if is_text_output:
-            # These come last, because a QR code would scroll them out of the window.
-            for remark in files["remarks"]:
-                if remark not in shown_warnings:
-                    label = "warning" if remark in files["warnings"] else "note"
-                    report(label, remark)
-
-    if is_text_output:
-        _report_issued(files, options["mesh"], is_renewal)
-        if reach:
-            report_reach(values["owner"], reach)
-        _show_import_hints(files, options["mesh"], paths, as_qr)
-
-
-def _report_issued(files: NewFiles, mesh: str, is_renewal: bool) -> None:
-    if is_renewal:
-        outcome = f"{files['name']} has a new key, and its old file no longer works; it is {files['dns_name']}"
-    else:
-        outcome = f"{files['name']} is now in {mesh} as {files['dns_name']}"
-    report("done", f"{outcome}, at {files['ipv4']} and {files['address']}")
-    if ends := files.get("ends"):
-        report("note", f"the access ends on {local_time(ends)}; `smeg-cli grant NODE --lasts DURATION` extends it")
-
-
-def _choose_qr(*, qr: bool, prints_files: bool, has_private_key: bool, has_spare: bool) -> bool:
-    """Whether to show QR codes: with --qr, or by default on a terminal. Raises `UsageError` for conflicting options."""
-    if qr and not has_private_key:
-        reason = "the WireGuard apps cannot import a QR code without a private key"
-        raise click.UsageError(f"{reason}: leave out --qr or --public-key")
-    if has_spare and prints_files and not (qr or sys.stdout.isatty()):
-        reason = "a spare peer means two files, which do not fit into one pipe"
-        raise click.UsageError(f"{reason}: add --output FILE or --qr")
-    return qr or (prints_files and has_private_key and sys.stdout.isatty())
-
-
-def _device_options(values: _FileValues, peer: str | None) -> DeviceOptions:
-    """The values that have the name of a field. Options that were not given are dropped."""
-    fields = {**values, "peer": peer}
-    if values["expires"] == NEVER:
-        fields |= {"expires": None, "never_expires": True}
-    given = {name: value for name, value in fields.items() if value not in (None, ())}
-    return msgspec.convert(given, DeviceOptions)
-
-
-def _warn_and_confirm(warnings: list[str], may_prompt: bool) -> None:
-    """Print the warnings. Ask only a user who waits for a QR code, so that scripts that write files do not hang."""
-    for warning in warnings:
-        report("warning", warning)
-    if may_prompt and all(os.isatty(descriptor) for descriptor in (0, 1, 2)):
-        click.confirm("Continue anyway?", abort=True, err=True)
-
-
-def _output_paths(output: Path | None, has_spare: bool) -> list[Path]:
-    """The files to write. The apps name a tunnel after its file, so the spare's name is cut to their length limit."""
-    if output is None:
-        return []
-    short_stem = output.stem[: MAX_TUNNEL_NAME - len(SPARE_SUFFIX)]
-    spare = output.parent / f"{short_stem}{SPARE_SUFFIX}{output.suffix}"
-    return [output, spare] if has_spare else [output]
-
-
-def _texts_by_heading(files: NewFiles) -> dict[str, str]:
-    texts = {f"the main tunnel, via {files['via']}": files["configuration"]}
-    if "spare_configuration" in files:
-        texts[f"the spare tunnel, via {files['spare']}"] = files["spare_configuration"]
-    return texts
-
-
-def _json_result(files: NewFiles, paths: list[Path]) -> Mapping[str, object]:
-    """The result for --json. Written files are given by path, so that their private key is not printed."""
-    if not paths:
-        return dict(files)
-    result = {field: value for field, value in files.items() if not field.endswith("configuration")}
-    for field, path in zip(("file", "spare_file"), paths, strict=False):
-        result[field] = str(path)
-    return result
-
-
-def _print_files(files: NewFiles, paths: list[Path], as_qr: bool) -> None:
-    """Print the files as QR codes or, unless they were written to `paths`, as text."""
-    if paths and not as_qr:
-        return
-    texts = _texts_by_heading(files)
-    for number, (heading, text) in enumerate(texts.items(), 1):
-        if len(texts) > 1:
-            report(f"{number} of {len(texts)}", heading)
-        if as_qr:
-            print_qr_code(text)
-        else:
-            click.echo(text, nl=False)
-
-
-def _show_import_hints(files: NewFiles, mesh: str, paths: list[Path], as_qr: bool) -> None:
-    for path, heading in zip(paths, _texts_by_heading(files), strict=False):
-        report("note", f"{path} is {heading}" if len(paths) > 1 else f"its file is {path}")
-    if paths and not is_valid_file_name(paths[0].name):
-        advice = f"rename the file to {files['file_name']}"
-        report("warning", f"the apps may refuse the name {paths[0].name} for a tunnel: {advice}")
-    if not files["has_private_key"]:
-        report("hint", "the private key is missing: in the app, paste the other lines below the device's PrivateKey")
-    elif as_qr:
-        report("hint", "scan this with the WireGuard app; keep it secret, because it has the private key")
-        if not paths:
-            command = shlex.join(["smeg-cli", "device", "renew", mesh, files["name"], "--output", files["file_name"]])
-            report("hint", f"for a Mac or PC, replace the code with a file: `{command}`")
-    elif paths:
-        report("hint", "import this into the WireGuard app, and delete it here, because it has the private key")
+    issue_files(settings, values, is_renewal=True)
 
 
 @devices_group.command("list")
@@ -382,6 +217,8 @@ def remove(settings: CliSettings, mesh: str, name: str) -> None:
 
     If several peers have a device of this name, an admin has to write NAME.PEER. Other peers remove their own.
     """
+    from smeg.client.devices import remove_device
+
     result = remove_device(settings.ask, mesh, name)
     show_done(settings, result, f"{name} is no longer in {mesh}")
     show_warning(settings, result.get("warning"))
@@ -399,6 +236,8 @@ def disable(settings: CliSettings, mesh: str, name: str) -> None:
 
     Run this on its peer or an admin. The device keeps its name, its addresses and its tags.
     """
+    from smeg.client.devices import locate_device
+
     peer, label = locate_device(settings.ask, mesh, name)
     result = peer.ask(DISABLE_DEVICE({"mesh": mesh, "name": label}))
     show_done(settings, result, f"{name} is disabled" if result["changed"] else f"{name} was disabled already")
@@ -413,6 +252,8 @@ def disable(settings: CliSettings, mesh: str, name: str) -> None:
 @with_settings
 def enable(settings: CliSettings, mesh: str, name: str) -> None:
     """Let a disabled device connect again, with its existing file."""
+    from smeg.client.devices import locate_device
+
     peer, label = locate_device(settings.ask, mesh, name)
     result = peer.ask(ENABLE_DEVICE({"mesh": mesh, "name": label}))
     show_done(settings, result, f"{name} may connect again" if result["changed"] else f"{name} was not disabled")

@@ -1,4 +1,4 @@
-"""Detects and changes the kill switch while smeg-node is not running.
+"""Changes the kill switch while smeg-node is not running.
 
 A host that uses an exit node blocks direct internet traffic, and that firewall table outlives the daemon.
 The code that changes it is the Host actor's, so `smeg-node --kill-switch` makes each change.
@@ -8,10 +8,8 @@ from __future__ import annotations
 
 import json
 import os
-from contextlib import closing
 from pathlib import Path
 
-from smeg.cli.program import report
 from smeg.client.configuring import load_config
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import write_exit_override
@@ -20,24 +18,16 @@ from smeg.edges.disk.saved_kill_switch import KillSwitchStep
 from smeg.edges.disk.state_files import LIFTED_KILL_SWITCH
 from smeg.edges.disk.symlinks import refuse_links
 from smeg.edges.exit_setting import with_exit_override
-from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, has_kill_switch
+from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS
 from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
-from smeg.edges.system.down_marker import is_down
 from smeg.edges.system.service import executable_path
-from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
 from smeg.model.routes.exit_choice import ANY_EXIT_USE, ExitOverride
 from smeg.util.replacing import replace
 from smeg.util.text_decoding import UNDECODED
 
 _STEP_SECONDS = 4 * TIMEOUT_SECONDS  # A step may run `nft` several times.
-
-
-def is_kill_switch_on() -> bool:
-    """Whether the kernel has the kill switch's table or its route, as far as this user may see. Raises `LocalError`."""
-    with closing(RouteSocket()) as ip:
-        return has_kill_switch() or any(route.kind == "unreachable" for route in ip.routes(6))
 
 
 def change_kill_switch(step: KillSwitchStep, state_folder: Path, config_text: str = "") -> bool:
@@ -52,14 +42,6 @@ def change_kill_switch(step: KillSwitchStep, state_folder: Path, config_text: st
     if "problem" in answer:
         raise LocalError(**answer["problem"])
     return bool(answer["changed"])
-
-
-def warn_of_kill_switch() -> None:
-    if is_kill_switch_on():
-        note = "this host uses an exit node, so without smeg-node internet traffic may be blocked (kill switch)"
-        report("note", note)
-        command = "`smeg-cli down --direct`" if is_down() else "`smeg-cli exit off`"
-        report("hint", f"to lift the kill switch, run {command}")
 
 
 def stop_using_exit(config_file: Path | None) -> bool:

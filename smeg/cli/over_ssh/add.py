@@ -17,11 +17,11 @@ import click
 
 from smeg.cli.expiry_parameters import lasts_option, set_lasts
 from smeg.cli.network.dns_wait import await_names, dns_names
-from smeg.cli.network_parameters import member_ipv4, owner_option, prefix, tag
+from smeg.cli.network_parameters import member_ipv4, prefix, tag
 from smeg.cli.over_ssh import common
 from smeg.cli.over_ssh.local_setup import bring_up, needs_up
 from smeg.cli.parameters import name as name_type
-from smeg.cli.parameters import one_of, only_mesh
+from smeg.cli.parameters import one_of, only_mesh, owner_option
 from smeg.cli.program import FAILED, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.redaction import problem_fields

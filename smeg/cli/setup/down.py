@@ -16,7 +16,8 @@ from pathlib import Path
 import click
 
 from smeg.cli.daemon.process import clean_up_host, node_service, require_root
-from smeg.cli.network.kill_switch import change_kill_switch, is_kill_switch_on
+from smeg.cli.network.kill_switch import change_kill_switch
+from smeg.cli.network.kill_switch_check import is_kill_switch_on
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.configuring import config_or_defaults, find_config_text, load_config

@@ -6,15 +6,12 @@ the host. The name of every table begins with `smeg-`. `smeg/model/host_setup/nf
 
 from __future__ import annotations
 
-import errno
 import logging
 import re
-from contextlib import closing
 
 from smeg.edges.netlink.host_watch import nftables_generation
-from smeg.edges.netlink.requests import DUMP, GET, HEADER_BYTES, NETLINK_NETFILTER, Netlink, attributes, text_attribute
+from smeg.edges.netlink.nftables_objects import has_table
 from smeg.edges.system.commands import CommandResult, run
-from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN, LEGACY_EXIT_TABLE, LEGACY_KILL_SWITCH_CHAIN, TABLE
 from smeg.problems.nftables import NftError
 
 _LOAD_COMMAND = ("nft", "-f", "-")
@@ -23,12 +20,6 @@ _DYNAMIC_ELEMENTS = re.compile(r"(flags dynamic[^}]*?)\s*elements = \{[^}]*\}")
 TIMEOUT_SECONDS = 45.0
 """On a slow machine, the first table has to wait until the kernel has loaded its modules. The timeout has to stay below
 the time after which an actor counts as stuck."""
-# From linux/netfilter.h and linux/netfilter/nf_tables.h.
-_NFT_MSG_GETTABLE = 10 << 8 | 1
-_NFT_MSG_GETCHAIN = 10 << 8 | 4
-_FAMILIES = {"inet": 1, "ip": 2, "arp": 3, "netdev": 5, "bridge": 7, "ip6": 10}
-_NFTA_TABLE_NAME = 1
-_NFTA_CHAIN_NAME = 3
 
 
 def nft_error(result: CommandResult) -> NftError | None:
@@ -43,53 +34,6 @@ def removal_script(family: str, name: str) -> str:
 def replacement_script(family: str, name: str, rules: str) -> str:
     """Input for `nft -f` that replaces a whole table atomically. Without rules it removes the table."""
     return removal_script(family, name) + (f"table {family} {name} {{\n{rules}}}\n" if rules else "")
-
-
-def has_table(family: str, name: str) -> bool:
-    """Whether a table exists. Asking the kernel is much cheaper than running `nft`. After an error the table counts as
-    missing, so that the caller loads it again and reports a failure of that."""
-    try:
-        return _object_exists(_NFT_MSG_GETTABLE, family, text_attribute(_NFTA_TABLE_NAME, name))
-    except OSError:
-        return False
-
-
-def has_chain(table: str, name: str) -> bool:
-    """Whether an `inet` table has this chain. Uses netlink, as `nft` may be what has failed. Raises `OSError`."""
-    names = text_attribute(_NFTA_TABLE_NAME, table) + text_attribute(_NFTA_CHAIN_NAME, name)
-    return _object_exists(_NFT_MSG_GETCHAIN, "inet", names)
-
-
-def has_kill_switch() -> bool:
-    """Whether a table in the kernel has a kill switch, as far as this user may see."""
-    try:
-        return has_chain(TABLE, KILL_SWITCH_CHAIN) or has_chain(LEGACY_EXIT_TABLE, LEGACY_KILL_SWITCH_CHAIN)
-    except OSError:
-        return False
-
-
-def table_names(family: str) -> list[str]:
-    """Raises `OSError`."""
-    tables = (dict(attributes(each)) for each in _request(_NFT_MSG_GETTABLE, DUMP, family))
-    return [bytes(each[_NFTA_TABLE_NAME]).rstrip(b"\0").decode(errors="replace") for each in tables]
-
-
-def _object_exists(request: int, family: str, names: bytes) -> bool:
-    return bool(_request(request, GET, family, names))
-
-
-def _request(request: int, flags: int, family: str, names: bytes = b"") -> list[memoryview]:
-    """The attributes of each object that the kernel has found."""
-    header = bytes([_FAMILIES[family], 0, 0, 0])  # `struct nfgenmsg`.
-    try:
-        with closing(Netlink(NETLINK_NETFILTER)) as kernel:
-            messages = kernel.request(request, flags, header + names)
-    except OSError as error:
-        # The last two come from a kernel without nftables.
-        if error.errno in (errno.ENOENT, errno.EPROTONOSUPPORT, errno.EINVAL):
-            return []
-        raise
-    return [memoryview(each)[HEADER_BYTES + len(header) :] for each in messages]
 
 
 class NftablesTable:

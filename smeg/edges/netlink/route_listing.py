@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Collection, Iterator
+from contextlib import closing
 
-from smeg.edges.netlink.requests import Netlink
-from smeg.edges.netlink.route_decoding import FAMILIES, RTM_GETROUTE, RTMSG, OverlapFilter, decode_route
+from smeg.edges.netlink.requests import DUMP, HEADER_BYTES, Netlink
+from smeg.edges.netlink.route_decoding import FAMILIES, RTM_GETROUTE, RTMSG, OverlapFilter, decode_route, is_own_route
 from smeg.edges.netlink.route_lookup import matching_routes
 from smeg.model.host_setup.kernel_routing import PROTOCOL, ListedRoute, Network, Packet
 from smeg.model.tunnels.interface import DIRECT_MARK
@@ -33,6 +34,19 @@ def routes_to(networks: Collection[Network]) -> list[ListedRoute]:
         messages = (message for family in families for message in _route_messages(family, networks))
         overlapping = filter(OverlapFilter(networks), messages)
         return list(dict.fromkeys(route for message in overlapping for route in decode_route(message)))
+    except OSError as error:
+        raise INTERFACE_FAILED.error(f"cannot read the routes of this host: {error.strerror}") from error
+
+
+def own_routes(family: int) -> list[ListedRoute]:
+    """smegmesh's routes in all tables. Raises `LocalError`."""
+    try:
+        with closing(Netlink(socket.NETLINK_ROUTE)) as kernel:
+            kernel.enable_dump_filters()
+            messages = kernel.request(RTM_GETROUTE, DUMP, RTMSG.pack(FAMILIES[family], 0, 0, PROTOCOL, 0, 0))
+        # Old kernels ignore the filter, and one without IPv6 responds with the routes of the other families.
+        own = (each for each in messages if is_own_route(each) and each[HEADER_BYTES] == FAMILIES[family])
+        return [route for message in own for route in decode_route(message)]
     except OSError as error:
         raise INTERFACE_FAILED.error(f"cannot read the routes of this host: {error.strerror}") from error
 

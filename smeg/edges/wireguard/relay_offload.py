@@ -16,8 +16,9 @@ from functools import cache, cached_property
 from ipaddress import ip_address
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.firewalls.nftables import has_table, nft_error, removal_script
+from smeg.edges.firewalls.nftables import nft_error, removal_script
 from smeg.edges.netlink.host_watch import nftables_generation
+from smeg.edges.netlink.nftables_objects import has_table
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file

@@ -24,8 +24,6 @@ MAX_DNS_SERVERS = 3
 RANGES = "ranges"
 MESH_DNS = "mesh"
 NO_DNS = "none"
-SECOND_DNS_REASON = "a file from before 2.0 may name a second DNS server, which hides the mesh's names from Android"
-"""The only reason for a new file that is a possibility, because a file's default DNS servers are not recorded."""
 _Text = Annotated[str, Meta(max_length=320)]
 
 

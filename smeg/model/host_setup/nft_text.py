@@ -9,9 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses
+from typing import TYPE_CHECKING
 
-from smeg.model.host_setup.host_plan import Filter
-from smeg.model.host_setup.kernel_routing import Network
+if TYPE_CHECKING:  # `smeg-cli status` needs the names of the tables, and not the host's plan.
+    from smeg.model.host_setup.host_plan import Filter
+    from smeg.model.host_setup.kernel_routing import Network
 
 MESHES = '"smeg-*"'
 """The interfaces of all meshes, as a pattern in a rule."""

@@ -18,6 +18,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Generic, NamedTuple, TypeVar
 
+from smeg.commands.values import MIN_ID_PREFIX as MIN_ID_PREFIX
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import id_prefix_matcher, lowest_key_with_id, node_id
 from smeg.documents.keys import NodeKey
@@ -26,8 +27,6 @@ from smeg.errors import LocalError
 from smeg.util.dns_labels import label_or_text
 from smeg.util.notation import abridged
 
-MIN_ID_PREFIX = 4
-"""The length from which an id prefix competes with names. Shorter names match many ids by chance."""
 MAX_CANDIDATES = 5
 """Matches of an ambiguous text that an error lists."""
 _MAX_COMPARED_CHARACTERS = 64

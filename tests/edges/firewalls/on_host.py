@@ -12,6 +12,7 @@ from smeg.edges.firewalls import nftables
 from smeg.edges.firewalls.direct_access import DirectAccessCheck
 from smeg.edges.firewalls.nftables import NftablesTable
 from smeg.edges.firewalls.opening import Firewalls
+from smeg.edges.netlink.nftables_objects import has_table
 from smeg.errors import Problem
 from smeg.model.host_setup.firewall_openings import Opening
 from smeg.model.host_setup.nft_text import chain
@@ -75,7 +76,7 @@ def check_that_a_table_is_restored() -> None:
     nft("add table netdev smeg-test")
     assert table.is_intact()
     assert not table.exists()
-    assert nftables.has_table("netdev", "smeg-test")
+    assert has_table("netdev", "smeg-test")
     nft("add table inet smeg-test")
     assert table.exists(), "whether a table exists is known without a child process"
     assert not programs, "whether a table exists is known without a child process"

@@ -16,13 +16,13 @@ from ipaddress import IPv4Network, IPv6Network
 from actors.control.reports.paths.plan_reports import applied_state
 from actors.control.reports.routes.shares import ipv6_shares
 from actors.control.reports.shared.mesh_view import MeshView
-from smeg.commands.devices import FileTemplate, GuestRoutes
+from smeg.commands.devices import SECOND_DNS_REASON, FileTemplate, GuestRoutes
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.model.addressing.ipv4 import ALL_IPV4
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
-from smeg.model.devices.files import EVERYTHING, MESH_DNS, RANGES, SECOND_DNS_REASON, FileInputs, FileOptions
+from smeg.model.devices.files import EVERYTHING, MESH_DNS, RANGES, FileInputs, FileOptions
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.routes.load_balancing import OVERLAY_BITS, is_part_of_default
 from smeg.model.settings.owners import owners_of
