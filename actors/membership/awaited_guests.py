@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from smeg.crdt.inventory import Inventory
 from smeg.model.settings import tags
+from smeg.model.settings.owners import GUEST
 
 
 def awaits_guest(inventory: Inventory) -> bool:
@@ -18,12 +19,12 @@ def awaits_guest(inventory: Inventory) -> bool:
     absent = [*members.past_end.values(), *members.quarantined.values()]
     if len(members.with_hidden) > len(facts.members):
         absent += (member for key, member in members.with_hidden.items() if key not in facts.members)
-    if any(tags.GUEST in facts.settings.tags_of(member) for member in absent):
+    if any(GUEST in facts.settings.tags_of(member) for member in absent):
         return True
 
     # Counting the uses of tokens takes a pass over all certificates, which most meshes are spared.
     states = facts.settings.merged_states
     invites = filter(None, map(tags.invite_in, states))
-    if not any(tags.GUEST in tags.tags_of_invitation(invite, states) for invite in invites):
+    if not any(GUEST in tags.tags_of_invitation(invite, states) for invite in invites):
         return False
-    return any(tags.GUEST in token.tags for token in inventory.open_tokens(facts.wall))
+    return any(GUEST in token.tags for token in inventory.open_tokens(facts.wall))

@@ -29,6 +29,7 @@ from smeg.model.devices import evictions
 from smeg.model.membership.members import Members
 from smeg.model.settings import enforced_rules, name_merging, reaches, service_addresses, split_dns_options, tags
 from smeg.model.settings.merged_state import merged_state_of
+from smeg.model.settings.owners import GUEST
 from smeg.model.settings.restrictions import Holder
 from smeg.model.storage.manifest import Loss, Manifest, ManifestEntry, Topic
 from smeg.problems.clock_check import check_clock
@@ -237,7 +238,7 @@ def _entries(documents: Mapping[NodeKey, AdminDocument]) -> Iterator[ManifestEnt
 def _names_guests(documents: Mapping[NodeKey, AdminDocument]) -> bool:
     """Whether any stored version of tags grants or revokes `guest`. This is much cheaper than merging them all."""
     parts = (each for each in documents.values() if isinstance(each, SettingPart))
-    quoted = f'"{tags.GUEST}"'.encode()
+    quoted = f'"{GUEST}"'.encode()
     return any(each.setting.startswith(tags.PREFIX) and quoted in each.value for each in parts)
 
 

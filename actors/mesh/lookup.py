@@ -16,12 +16,13 @@ from actors.mesh.directory import MemberDirectory
 from smeg.commands.members import IDENTIFY, IdentifyRequest, IdPrefixMatch
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.crdt.former_members import former_member_error
-from smeg.crdt.inventory import LAST_RANK, Inventory, State
+from smeg.crdt.inventory import Inventory
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.model.devices.device_list import Device
+from smeg.model.membership.access_state import LAST_RANK, State
 from smeg.model.membership.name_resolution import (
     Candidate,
     NameResolver,

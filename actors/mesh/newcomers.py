@@ -33,9 +33,9 @@ from smeg.crdt.inventory import DeviceEntry, Entry, Inventory
 from smeg.documents.restrictions import NO_RESTRICTION, Restriction
 from smeg.errors import LocalError, Problem
 from smeg.model.devices.device_list import NEVER
-from smeg.model.settings.owners import owner_tag
+from smeg.model.settings.owners import GUEST, owner_tag
 from smeg.model.settings.reaches import destinations_in, subnets_in
-from smeg.model.settings.tags import GUEST, parse_tags
+from smeg.model.settings.tags import parse_tags
 from smeg.problems.clock_check import check_clock, utc_text
 from smeg.util.notation import first_few
 

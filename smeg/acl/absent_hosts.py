@@ -10,9 +10,10 @@ from smeg.acl.entities import ID_LENGTH, Entity, Kind, host_name_resolver
 from smeg.acl.parser import read
 from smeg.acl.signed_rules import SignedRules
 from smeg.acl.users import PREFIX as USER
-from smeg.crdt.inventory import Entry, Inventory, NodeEntry, State
+from smeg.crdt.inventory import Entry, Inventory, NodeEntry
 from smeg.documents.addresses import host_prefix, overlay_address
 from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.model.membership.access_state import State
 from smeg.model.settings.owners import owner_of
 
 

@@ -13,12 +13,13 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_net
 
 from msgspec import Struct
 
+from smeg.commands.values import MIN_ID_PREFIX
 from smeg.documents.addresses import host_prefix, node_id, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.model.addressing import ipv4
 from smeg.model.devices.device_list import as_enabled, spare_peer_of
 from smeg.model.membership.annex_table import Annexes, authors
-from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver
+from smeg.model.membership.name_resolution import Candidate, NameResolver
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.advertisement_labels import advertised, is_for_routes, originated_networks
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE

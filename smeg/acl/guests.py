@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from smeg.acl.entities import Entity, Kind
 from smeg.documents.records import Member
 from smeg.errors import Problem
-from smeg.model.settings.tags import GUEST
+from smeg.model.settings.owners import GUEST
 from smeg.util.notation import first_few
 from smeg.wire.versions import is_unsupported
 

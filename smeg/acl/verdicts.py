@@ -25,9 +25,8 @@ from smeg.acl.guests import NON_GUESTS
 from smeg.acl.network_index import NetworkIndex
 from smeg.acl.parser import ALL, Rule
 from smeg.acl.services import EVERYTHING, Services, intersection, union
-from smeg.model.settings.owners import owners_of
+from smeg.model.settings.owners import GUEST, owners_of
 from smeg.model.settings.reaches import ReachItem
-from smeg.model.settings.tags import GUEST
 from smeg.util.public_addresses import has_public
 from smeg.util.replacing import replace
 

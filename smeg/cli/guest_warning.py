@@ -7,7 +7,7 @@ from collections.abc import Collection
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.commands.rules import RULES
-from smeg.model.settings.tags import GUEST
+from smeg.model.settings.owners import GUEST
 
 
 def warn_of_tunnels_lost_to_guest(settings: CliSettings, mesh: str, tags: Collection[str]) -> None:

@@ -11,8 +11,7 @@ from smeg.commands.invitations import CHECK_NEWCOMER, CheckedNewcomer, NewcomerO
 from smeg.commands.owners import GRANT_REACH
 from smeg.commands.rules import RULES
 from smeg.errors import LocalError
-from smeg.model.settings.owners import owner_tag, owners_of
-from smeg.model.settings.tags import GUEST
+from smeg.model.settings.owners import GUEST, owner_tag, owners_of
 
 
 def check_newcomer(ask: Ask, request: NewcomerOptions) -> CheckedNewcomer:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, KeysView, Mapping
 
+from smeg.commands.values import MIN_ID_PREFIX
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.model.membership.members import Members
-from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver, member_candidates
+from smeg.model.membership.name_resolution import Candidate, NameResolver, member_candidates
 from smeg.problems.clock_check import utc_text
 
 MAX_REMEMBERED = 256

@@ -26,8 +26,7 @@ from smeg.documents.removes import NodeEviction
 from smeg.documents.restrictions import Restriction
 from smeg.model.devices import device_list
 from smeg.model.devices.device_list import Device
-from smeg.model.membership.access_state import LAST_RANK as LAST_RANK
-from smeg.model.membership.access_state import State as State
+from smeg.model.membership.access_state import State
 from smeg.model.membership.annex_table import annexes_with_label
 from smeg.model.membership.name_resolution import Candidate, names_of
 from smeg.model.mesh_facts import MeshFacts

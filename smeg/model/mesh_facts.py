@@ -40,8 +40,9 @@ from smeg.model.service_permissions import ServicePermissions
 from smeg.model.settings.dns_records import RecordTarget, SubnetHost
 from smeg.model.settings.guest_members import GuestMembers
 from smeg.model.settings.merged_state import NO_CLOCK
+from smeg.model.settings.owners import GUEST
 from smeg.model.settings.settings_in_force import SettingsInForce
-from smeg.model.settings.tags import GUEST, awaits_guest_tag, tags_of_device
+from smeg.model.settings.tags import awaits_guest_tag, tags_of_device
 from smeg.util.replacing import replace
 
 

@@ -27,7 +27,7 @@ from smeg.commands.owners import OWNED_MACHINES, OwnedMachine
 from smeg.commands.rules import RULES
 from smeg.errors import LocalError, SmegError
 from smeg.model.settings import owners
-from smeg.model.settings.tags import GUEST
+from smeg.model.settings.owners import GUEST
 from smeg.sso.device_pool import KEPT_DAYS, DevicePool
 from smeg.sso.people import Person
 from smeg.sso.policy import DAY, Policy

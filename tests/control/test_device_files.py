@@ -18,9 +18,9 @@ from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.model.settings import reaches
 from smeg.model.settings.merged_state import NO_CLOCK, MergedState
-from smeg.model.settings.owners import owner_tag
+from smeg.model.settings.owners import GUEST, owner_tag
 from smeg.model.settings.reaches import ReachItem
-from smeg.model.settings.tags import GUEST, device_setting_name, device_value
+from smeg.model.settings.tags import device_setting_name, device_value
 from tests.control.route_views import views
 from tests.helpers.builders import MadeMesh, grant
 from tests.routing_table.routed_meshes import BRIDGE, Meshes

@@ -29,10 +29,10 @@ from smeg.model.routes.advertisement_labels import annex_bodies
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.settings import enforced_rules, reaches
 from smeg.model.settings.merged_state import NO_CLOCK, MergedState
-from smeg.model.settings.owners import owner_tag
+from smeg.model.settings.owners import GUEST, owner_tag
 from smeg.model.settings.reaches import ReachItem
 from smeg.model.settings.tag_merging import write_tags
-from smeg.model.settings.tags import GUEST, member_setting_name
+from smeg.model.settings.tags import member_setting_name
 from smeg.routing_table.core import STARTUP_GRACE, RoutingTable
 from smeg.routing_table.routed_mesh import ROUTES_INTERVAL
 from smeg.util.replacing import replace

@@ -41,6 +41,7 @@ from smeg.model.routes.advertisement_labels import advertised
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.problems import stop_command
 from smeg.model.settings import restrictions, tags
+from smeg.model.settings.owners import GUEST
 from smeg.problems.clock_check import utc_text
 from smeg.problems.routes import ADVERTISE_REFUSED
 from smeg.util.core import Message
@@ -258,7 +259,7 @@ def _retag_member(context: MeshContext, member: Member, arguments: GrantRequest)
 
 def _check_new_tags(context: MeshContext, added: frozenset[str]) -> None:
     """Raises `LocalError` if the tags make a guest whom some member would not limit."""
-    if tags.GUEST in added:
+    if GUEST in added:
         require_upgraded_members(context.directory, "a guest")
 
 

@@ -17,6 +17,7 @@ from smeg.documents.admin_documents import seal_invite_revocation
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_LIST_ENTRIES, PREFIX_BYTES
 from smeg.model.settings import tags
+from smeg.model.settings.owners import GUEST
 
 
 class Withdrawal(Struct, frozen=True):
@@ -44,7 +45,7 @@ def _gives_back(token: KnownToken, withdrawal: Withdrawal, wall: int) -> bool:
         return False
     grant = token.invitation.grant
     # Revoking the tag of guests lifts a restriction, so nobody gains by getting it back.
-    revoked_tags = withdrawal.tags - {tags.GUEST}
+    revoked_tags = withdrawal.tags - {GUEST}
     gives_tag = tags.apply_change(token.tags, revoked_tags, revoke=True) != token.tags
     gives_prefix = any(given.overlaps(revoked) for given in grant.prefixes for revoked in withdrawal.prefixes)
     gives_exit = grant.exit and withdrawal.exit

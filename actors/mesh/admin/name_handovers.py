@@ -9,11 +9,12 @@ from collections.abc import Iterator, Mapping
 from ipaddress import IPv6Address
 
 from actors.mesh.directory import MemberDirectory
-from smeg.crdt.inventory import NodeEntry, State
+from smeg.crdt.inventory import NodeEntry
 from smeg.dns.index import MeshNames
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import Problem
+from smeg.model.membership.access_state import State
 from smeg.model.mesh_facts import MeshFacts
 from smeg.util.notation import first_few
 from smeg.util.replacing import replace

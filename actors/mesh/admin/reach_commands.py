@@ -21,9 +21,8 @@ from smeg.commands.owners import (
 from smeg.commands.values import problem_row
 from smeg.crdt.inventory import DeviceEntry, Inventory
 from smeg.errors import LocalError
-from smeg.model.settings.owners import Owner, owner_tag
+from smeg.model.settings.owners import GUEST, Owner, owner_tag
 from smeg.model.settings.reaches import as_texts, ending_value, setting_name
-from smeg.model.settings.tags import GUEST
 
 
 @handles(GRANT_REACH)

@@ -16,7 +16,7 @@ from actors.mesh.admin.retained_documents import uncertified_members
 from actors.mesh.context import MeshContext
 from actors.mesh.devices.lost_devices import device_losses
 from smeg.commands.admins import DeviceAction, KeptOut
-from smeg.crdt.inventory import DeviceEntry, Entry, NodeEntry, State
+from smeg.crdt.inventory import DeviceEntry, Entry, NodeEntry
 from smeg.crdt.known_tokens import KnownToken
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
@@ -27,8 +27,9 @@ from smeg.documents.restrictions import NO_ACCESS, Restriction, write_restrictio
 from smeg.documents.version_vectors import has_seen
 from smeg.errors import Problem
 from smeg.model.devices.details import AdminAction
+from smeg.model.membership.access_state import State
 from smeg.model.settings import reaches, restrictions, tags
-from smeg.model.settings.owners import ordinary_tags, owner_of
+from smeg.model.settings.owners import GUEST, ordinary_tags, owner_of
 from smeg.model.settings.setting_versions import vector_of
 from smeg.util.notation import first_few
 from smeg.util.replacing import replace
@@ -150,7 +151,7 @@ class UndoGuard:
         old_tags = self._before.tags_of(entry)
         new_tags = self._after.tags_of(entry)
         gains = [f"the tag {tag}" for tag in sorted(new_tags - old_tags)]
-        if tags.GUEST in old_tags - new_tags:
+        if GUEST in old_tags - new_tags:
             gains.append("the access of a non-guest")
 
         old = self._before.restriction_of(entry)
@@ -177,8 +178,8 @@ class UndoGuard:
         earlier = self._after.tags_of(entry)
         doubtful = ordinary_tags(earlier - self._before.tags_of(entry))
         kept = earlier.difference(doubtful)
-        if tags.GUEST in earlier | self._before.tags_of(entry):  # Without this tag, it would be among the non-guests.
-            kept |= {tags.GUEST}
+        if GUEST in earlier | self._before.tags_of(entry):  # Without this tag, it would be among the non-guests.
+            kept |= {GUEST}
         self._sign(entry.tag_setting, self._tag_value(entry, kept))
 
         restriction = self._restriction_after(entry) & self._before.restriction_of(entry)

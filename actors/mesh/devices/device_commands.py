@@ -40,7 +40,7 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, NEVER, Device, spare_peer_of, still_valid
 from smeg.model.devices.device_log import DeviceChange, DeviceEvent
 from smeg.model.devices.numbers import address_in_file
-from smeg.model.settings.tags import GUEST
+from smeg.model.settings.owners import GUEST
 from smeg.problems.clock_check import check_clock, utc_text
 from smeg.util.core import Message
 from smeg.util.dns_labels import LABEL as DNS_LABEL

@@ -19,7 +19,8 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.files import FileInputs, FileOptions, best_endpoint
 from smeg.model.membership.name_resolution import names_of
-from smeg.model.settings.tags import GUEST, tags_of_device
+from smeg.model.settings.owners import GUEST
+from smeg.model.settings.tags import tags_of_device
 from smeg.util.dns_labels import label_or_text
 from smeg.util.replacing import replace
 

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from actors.mesh.context import MeshContext
 from smeg.commands.values import SHORT_ID_LENGTH
-from smeg.crdt.inventory import State
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, about_field
+from smeg.model.membership.access_state import State
 from smeg.model.membership.name_resolution import names_of
 
 

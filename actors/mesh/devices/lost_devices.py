@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from smeg.commands.meshes import DEVICES_LOST
-from smeg.crdt.inventory import Inventory, State
+from smeg.crdt.inventory import Inventory
 from smeg.documents.records import Member
 from smeg.errors import Problem
+from smeg.model.membership.access_state import State
 from smeg.util.notation import first_few
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from actors.mesh.context import Behaviour, MeshContext
 from smeg import messages as m
 from smeg.commands.values import SHORT_ID_LENGTH
-from smeg.crdt.inventory import State
 from smeg.crdt.roster import Verdict
 from smeg.documents.addresses import node_id
 from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError, Problem
+from smeg.model.membership.access_state import State
 from smeg.model.settings import owners
 from smeg.problems import members as kinds
 from smeg.problems.clock_check import utc_text, utc_time

@@ -34,7 +34,8 @@ from smeg.documents.records import Member
 from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.messages.remote_replies import MAX_BODY
 from smeg.model.devices.device_list import Device, published_devices
-from smeg.model.settings.tags import GUEST, tags_of_device
+from smeg.model.settings.owners import GUEST
+from smeg.model.settings.tags import tags_of_device
 from smeg.util.core import Message
 from smeg.util.dns_labels import label_or_text
 from smeg.util.rate_limits import TokenBucket

@@ -18,8 +18,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Generic, NamedTuple, TypeVar
 
-from smeg.commands.values import MIN_ID_PREFIX as MIN_ID_PREFIX
-from smeg.commands.values import SHORT_ID_LENGTH
+from smeg.commands.values import MIN_ID_PREFIX, SHORT_ID_LENGTH
 from smeg.documents.addresses import id_prefix_matcher, lowest_key_with_id, node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member

@@ -9,8 +9,8 @@ from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
 from smeg.model.membership.members import Members
+from smeg.model.settings.owners import GUEST
 from smeg.model.settings.settings_in_force import SettingsInForce
-from smeg.model.settings.tags import GUEST
 
 
 class GuestMembers(Struct, frozen=True):

@@ -29,7 +29,7 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.settings import owners
 from smeg.model.settings.merged_state import MergedState
-from smeg.model.settings.owners import GUEST as GUEST
+from smeg.model.settings.owners import GUEST
 from smeg.model.settings.tag_merging import MergedTags, merge, read_tags, write_tags
 from smeg.util.dns_labels import LABEL_RULE, did_you_mean, is_label, label_or_text
 from smeg.util.untrusted_json import parse_json

@@ -25,10 +25,9 @@ from smeg.errors import LocalError
 from smeg.model.membership.annex_table import Annexes
 from smeg.model.membership.name_resolution import ambiguous_name_error, canonical, suggestion
 from smeg.model.membership.published_ports import published_ports
-from smeg.model.settings.owners import NAMED, owner_of
+from smeg.model.settings.owners import GUEST, NAMED, owner_of
 from smeg.model.settings.reaches import ReachItem
 from smeg.model.settings.service_addresses import ServiceAddress
-from smeg.model.settings.tags import GUEST
 from smeg.util.dns_labels import label_or_text
 
 

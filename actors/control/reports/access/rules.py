@@ -49,11 +49,11 @@ from smeg.commands.rules import (
     RulesMistake,
 )
 from smeg.crdt.admins import is_founder
-from smeg.crdt.inventory import State
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
+from smeg.model.membership.access_state import State
 from smeg.model.settings.enforced_rules import read_report
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.model.settings.owners import is_called

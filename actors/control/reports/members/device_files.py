@@ -25,9 +25,9 @@ from smeg.model.devices.device_list import Device
 from smeg.model.devices.files import EVERYTHING, MESH_DNS, RANGES, FileInputs, FileOptions
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.routes.load_balancing import OVERLAY_BITS, is_part_of_default
-from smeg.model.settings.owners import owners_of
+from smeg.model.settings.owners import GUEST, owners_of
 from smeg.model.settings.reaches import ReachItem, destinations_in, subnets_in
-from smeg.model.settings.tags import GUEST, tags_of_device
+from smeg.model.settings.tags import tags_of_device
 from smeg.util.prefixes import (
     ALL_MESHES,
     Network,

@@ -14,7 +14,7 @@ from smeg.acl.parser import ALL
 from smeg.acl.signed_rules import rules_of
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.model.settings.tags import GUEST
+from smeg.model.settings.owners import GUEST
 from smeg.problems.guests import FEATURE_NOT_ENFORCED
 from smeg.util.notation import first_few
 from smeg.wire.versions import runs_1_9
