@@ -94,6 +94,8 @@ def test_the_keyboard_alone_signs_in_tags_a_machine_and_signs_out(browser, pair)
         page.locator("#detail").get_by_role("heading", name="cy").wait_for()
         press_by_keys(page, "Tags and permissions…")
         tab_to(page, page.get_by_role("dialog").locator("[name=tags]"))
+        opener = page.locator("#detail button", has_text="Tags and permissions…").element_handle()
+        opener.wait_for_element_state("hidden")  # A refresh has replaced it.
         keys.type("server\n")
         row(page, "cy").get_by_text("server").wait_for()
         assert ada.members("home")["cy"]["tags"] == ["server"]

@@ -21,7 +21,7 @@ import { Client, NO_CONNECTION, SIGNED_OUT, signIn, signOut, storeToken } from "
 import { Connection, showNotConnected } from "./connection.js";
 import { showDetail } from "./detail.js";
 import { addDevice } from "./devices.js";
-import { closeIfGone } from "./dialog.js";
+import { closeIfGone, restoreFocusIn } from "./dialog.js";
 import * as dialogs from "./dialogs.js";
 import * as frame from "./frame.js";
 import { Graph } from "./graph.js";
@@ -336,6 +336,7 @@ function askToken(reason) {
 
 // A page cannot prevent a second Escape from closing the sign-in form.
 byId("dialog").addEventListener("close", () => client || byId("dialog").showModal());
+restoreFocusIn(byId("detail"));
 restoreTheme();
 show();
 signIn(begin, askToken, showNotConnected);

@@ -47,6 +47,16 @@ document.addEventListener("keydown", (event) => {
 
 const isFocusLost = () => document.activeElement.matches("body, dialog:not([open]) *");
 
+// A dialog gives the focus back to the button that has opened it. In this container, a refresh may replace that button.
+export function restoreFocusIn(container) {
+  const buttons = () => [...container.querySelectorAll("button")];
+  let opener = -1;
+  document.addEventListener("focusin", ({ target }) => {
+    if (!dialogElement().contains(target)) opener = buttons().indexOf(target);
+  });
+  dialogElement().addEventListener("close", () => isFocusLost() && buttons()[opener]?.focus({ preventScroll: true }));
+}
+
 export const errorBox = () => h("p", { class: "wrong error", role: "alert", hidden: true });
 
 // Opens a form in the dialog.
