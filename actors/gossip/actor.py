@@ -151,6 +151,8 @@ class GossipActor(Actor):
                 self._barriers.add_barrier(message)
             case m.MonitoredMembers():
                 self.transport.close_stalled(self._links.monitored.set_monitored(message), now)
+            case m.LivenessChanged():
+                self.transport.nodes_returned(self._links.take_returned(message), now)
             case m.IsolationChanged():
                 return self._search.isolation_changed(message, now)
             case m.Dial():

@@ -127,6 +127,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.ListenAt: (ActorKind.GOSSIP,),
     m.LansChecked: (ActorKind.ROUTING,),
     m.LivenessChanged: (
+        ActorKind.GOSSIP,
         ActorKind.MEMBERSHIP,
         ActorKind.ROUTING,
         ActorKind.WIREGUARD_DEVICE,

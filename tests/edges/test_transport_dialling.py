@@ -13,6 +13,7 @@ import pytest
 import zmq
 
 from actors.gossip.edges.curve import Stage
+from actors.gossip.edges.dialler import RETURN_JITTER
 from actors.gossip.edges.events import (
     AddressReported,
     ClosedIdle,
@@ -178,6 +179,17 @@ def test_in_a_new_network_the_wait_between_attempts_ends(outside: Outside) -> No
     client.transport.reset_backoff(now)
     client.step(now)
     assert client.deadline <= now + patient.min_backoff
+
+
+def test_the_news_that_a_node_is_back_ends_the_wait_for_it_and_for_no_other(outside: Outside) -> None:
+    client, now = outside.node(Limits(min_backoff=1000.0, max_backoff=1000.0)), time.monotonic()
+    back, still_gone = (x25519_public(new_secret(os.urandom)) for _ in range(2))
+    for key in (back, still_gone):
+        client.transport.dial(key, (Endpoint(HOST, free_port()),), now)
+    assert until(lambda: len(client.events_of(ConnectFailed)) == 2, client)
+    client.transport.nodes_returned([back], now - RETURN_JITTER)
+    assert until(lambda: len(client.events_of(ConnectFailed)) > 2, client)
+    assert [event.curve for event in client.events_of(ConnectFailed)[2:]] == [back]
 
 
 def test_after_a_change_of_the_port_the_former_port_stays_open_with_its_connections(outside: Outside) -> None:

@@ -159,6 +159,10 @@ class BaseTransport(ABC):
     def reset_backoff(self, now: float) -> None:
         self._dialler.reset_backoff(now)
 
+    def nodes_returned(self, curves: Iterable[bytes], now: float) -> None:
+        """Reset the backoff of these keys, because their nodes are reported to be alive again."""
+        self._dialler.nodes_returned(curves, now)
+
     def set_keepalive(self, limits: Limits) -> None:
         """Apply these TCP keepalive times to outbound connections."""
         self._dialler.set_keepalive(limits)

@@ -29,6 +29,9 @@ from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.util.backoff import exponential_wait
 from smeg.util.schedule import Schedule
 
+RETURN_JITTER = 1.0
+"""Seconds over which the dials to a node that is back are spread. All members get that news at once."""
+
 
 class Dialler:
     """Owns the outbound connections, and appends their events to `events`. Times are monotonic seconds."""
@@ -111,6 +114,13 @@ class Dialler:
                 self._disconnect(target)
                 target.failures = target.position = 0
                 target.retry_at = now + self._jittered(self._limits.min_backoff)
+
+    def nodes_returned(self, curves: Iterable[bytes], now: float) -> None:
+        """Reset the backoff of these keys. A running attempt continues, because it may be about to succeed."""
+        for target in filter(None, map(self._targets.get, curves)):
+            if not target.established:
+                target.failures = 0
+                target.retry_at = min(target.retry_at, now + self._rng.uniform(0.0, RETURN_JITTER))
 
     def redial_stalled(self, curves: Iterable[bytes], now: float) -> None:
         """Replace the connections to these keys that are in TCP retransmission backoff."""

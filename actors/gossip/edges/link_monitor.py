@@ -4,6 +4,7 @@ The failure detector needs fresh results, so lost links are redialled. A `curve`
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from random import Random
 
 from actors.gossip.edges.base_transport import BaseTransport
@@ -13,6 +14,7 @@ from actors.gossip.member_rtts import MemberRtts
 from actors.gossip.monitored_links import MonitoredLinks, Outcome
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
+from smeg.errors import RemoteError
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.paths.address_book import AddressBook
 from smeg.util.core import Message
@@ -42,10 +44,23 @@ class LinkMonitor:
         self._has_traffic = False
         self._measure_at = 0.0
         self._reached_hosts: dict[str, frozenset[str]] = {}
+        self._liveness: dict[str, m.LivenessChanged] = {}
 
     def mesh_stopped(self, mesh: str) -> None:
         self.monitored.mesh_stopped(mesh)
         self._reached_hosts.pop(mesh, None)
+        self._liveness.pop(mesh, None)
+
+    def take_returned(self, liveness: m.LivenessChanged) -> list[bytes]:
+        """The CURVE keys of the members that were pruned or down in the previous report, and are neither now."""
+        before = self._liveness.get(liveness.mesh, liveness)
+        self._liveness[liveness.mesh] = liveness
+        returned = (before.pruned | before.down) - liveness.pruned - liveness.down
+        curves = []
+        for member in sorted(returned):
+            with suppress(RemoteError):  # It is no longer a member.
+                curves.append(self._address_book.target_of_member(liveness.mesh, member).curve)
+        return curves
 
     def redial(self, outbox: Outbox, schedule: Schedule) -> None:
         """Dial the monitored members whose retry is due. `first` is the endpoint to try before the others."""
