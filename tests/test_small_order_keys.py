@@ -41,7 +41,7 @@ def test_udp_is_still_tested_with_the_other_members(key: bytes) -> None:
     view, udp = View(MESH.id, OWN, members_with(key), NOBODY, (), 51820, 1420, 25), Node().udp
     stats = {view.members[each].certified.wireguard: PeerStats(None, 200.0, 0, 0) for each in OTHERS}
     udp.set_tcp_members(OTHERS[:2], 0.0)
-    assert udp.take_due(view, set(), stats, 10.0).keys() == {OTHERS[1]}
+    assert udp.take_due(view, set(), set(), stats, 10.0).keys() == {OTHERS[1]}
 
 
 def test_a_dial_back_finds_that_udp_does_not_work(key: bytes, monkeypatch: pytest.MonkeyPatch) -> None:

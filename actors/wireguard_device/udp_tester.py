@@ -41,9 +41,17 @@ class UdpTester:
     def send_due(self, stats: Mapping[bytes, PeerStats], now: float) -> None:
         """Send the test packets that are due, and the keepalives that follow them."""
         view = self._planner.view
-        for key, packet in self._tests.take_due(view, self._searches.silent.keys(), stats, now).items():
+        due = self._tests.take_due(view, self._suspected(now), self._searches.silent.keys(), stats, now)
+        for key, packet in due.items():
             self.send_test(key, packet, None, now)
         self._interface.send_keepalives(self._tests.take_follow_ups(view, self._interface.planned, stats, now))
+
+    def _suspected(self, now: float) -> set[bytes]:
+        """The tunnels whose replies are overdue. A relay that still forwards is left out: its replies may only wait
+        behind this host's upload, and so would those to a test."""
+        searches = self._searches
+        unconfirmed = (key for key, search in searches.pending.items() if search.unconfirmed)
+        return {key for key in unconfirmed if not searches.is_forwarding(key, now)}
 
     def send_test(self, key: NodeKey, packet: bytes, used: Endpoint | None, now: float) -> bool:
         """Send a test packet to a member's published endpoints, and to the one that its tunnel has `used`. Returns

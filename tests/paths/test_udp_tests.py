@@ -15,17 +15,20 @@ from actors.wireguard_device.probing.udp_tests import (
     RETRY_INTERVAL,
     STABLE_AFTER,
     TEST_ALL_ENDPOINTS_AFTER,
+    UdpTests,
 )
 from scenarios.runner.testbed import ResolvedAction
 from scenarios.script.actions import PowerOff, Start
 from scenarios.script.selectors import Everyone
 from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import Secret
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import INITIATION_BYTES, PeerStats, WgPeer
 from smeg.model.tunnels.path_state import LOCALHOST
+from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.util.replacing import replace
 from smeg.wire.wireguard import mac1, mac_key
-from tests.helpers.builders import QUICK
+from tests.helpers.builders import QUICK, WALL
 from tests.paths.random_networks import started_stage
 from tests.paths.sample_members import everybody
 from tests.paths.udp_bench import OTHERS, OWN, Node
@@ -80,6 +83,48 @@ def test_udp_is_not_blocked_because_a_new_member_is_slow(came: float, later: flo
     assert not node.is_blocked(came + later)
 
 
+# A tunnel that is suspected.
+
+SLOW = RoundTrip(0.5, 0.0)
+
+
+def test_udp_is_blocked_before_the_handshakes_of_a_slow_tunnel_have_failed() -> None:
+    node = Node(SLOW)
+    asked = node.poll((), 0.0, suspected=[SILENT])
+    assert len(asked) == MEMBERS_TESTED
+    assert OTHERS[0] not in asked
+    assert not node.is_blocked(ANSWER_TIMEOUT)
+    assert node.is_blocked(ANSWER_TIMEOUT + node.margin.least)
+
+
+def test_a_fast_tunnel_causes_no_test_before_it_is_silent() -> None:
+    assert Node().poll((), 0.0, suspected=[SILENT]) == {}
+
+
+def test_a_suspicion_causes_one_test_and_the_silence_after_it_another() -> None:
+    node = Node(SLOW)
+    packet = next(iter(node.poll((), 0.0, suspected=[SILENT]).values()))
+    node.udp.receive(response(packet), 0.5)
+    assert node.poll((), 1.0, suspected=[SILENT]) == {}
+    assert not node.is_blocked(4.0)
+    assert node.poll([SILENT], 4.0), "the diagnosis of a closed port needs an answer from after the silence"
+
+
+def test_a_refuted_suspicion_ends_its_test_and_the_next_one_starts_another() -> None:
+    node = Node(SLOW)
+    node.poll((), 0.0, suspected=[SILENT])
+    node.poll((), 0.5)
+    assert not node.is_blocked(5.0)
+    assert node.poll((), 5.0, suspected=[SILENT])
+
+
+def test_a_suspicion_of_the_only_peer_does_not_block_udp() -> None:
+    node = Node(SLOW)
+    node.view = replace(node.view, members=Members.of({key: everybody()[key] for key in (OWN, OTHERS[0])}))
+    assert node.poll((), 0.0, suspected=[SILENT]) == {}
+    assert not node.is_blocked(10.0)
+
+
 # A tunnel that falls silent.
 
 
@@ -127,6 +172,16 @@ def test_others_are_asked_again_if_another_tunnel_has_fallen_silent_meanwhile() 
     assert not node.is_blocked(ANSWER_TIMEOUT)
     assert node.poll([SILENT, ANOTHER], ANSWER_TIMEOUT)
     assert node.poll([SILENT, ANOTHER], 10.0) == {}, "there is no news"
+
+
+def test_two_tests_within_a_second_have_different_timestamps() -> None:
+    node = Node()
+    node.udp = UdpTests(Secret(b"o" * 32), lambda size: b"e" * size, lambda: WALL, node.margin)
+    first = node.poll([SILENT], 0.0)
+    node.poll((), 0.1)
+    second = node.poll([SILENT], 0.2)
+    assert first.keys() == second.keys()
+    assert all(first[key] != second[key] for key in first), "WireGuard would drop the second as a replay"
 
 
 def test_udp_is_not_blocked_if_the_only_peer_answers_at_another_of_its_endpoints() -> None:

@@ -5,6 +5,7 @@ packets get through both ways. Test packets go to
 
 - a few other peers when a tunnel stops answering (is *silent*), and that tunnel's member if it has several endpoints.
   If none responds, UDP counts as blocked.
+- a few other peers as soon as the replies of a slow tunnel are overdue (it is *suspected*), with the same result.
 - members with several endpoints, if this node has just started and nobody responds.
 - members that are reached over TCP, every few seconds, because UDP may work again.
 
@@ -48,6 +49,8 @@ STABLE_AFTER = 60.0
 """Seconds that UDP must keep working before the return to UDP counts as a success."""
 KEEPALIVE_DELAYS = (0.05, 0.2, 1.0)
 """Seconds from a test packet until each keepalive."""
+TIMESTAMP_STEP = 1e-6
+"""Seconds by which a test packet is dated after the previous one of the same second."""
 _Stats = Mapping[bytes, PeerStats]  # By WireGuard key.
 
 
@@ -77,12 +80,15 @@ class UdpTests:
         """Until when the interface is new. None while it is not open yet, and once any member has answered."""
         self._unanswered_since: float | None = None
         self._test_all_endpoints_at = inf
+        self._suspected: AbstractSet[bytes] = frozenset()
         self._silent: AbstractSet[bytes] = frozenset()
-        """The WireGuard keys of the silent tunnels that have already triggered a test."""
+        """The WireGuard keys of the tunnels whose suspicion, and whose silence, has already triggered a test."""
         self._tcp_members: frozenset[NodeKey] = frozenset()
         self._retries: dict[NodeKey, _UdpRetry] = {}
         self._test_entropy: dict[NodeKey, bytes] = {}
         """The random bytes of the last test packet to each member."""
+        self._timestamp = 0.0
+        """The Unix time in the last test packet."""
         self._keepalives_at: dict[NodeKey, list[float]] = {}
         """The times of the keepalives that each tested member still has to get."""
 
@@ -144,8 +150,10 @@ class UdpTests:
             if key in self._tcp_members:
                 self._retries[key] = _UdpRetry(min(retry.next_at, now + FIRST_RETRY))
 
-    def take_due(self, view: View, silent: AbstractSet[bytes], stats: _Stats, now: float) -> dict[NodeKey, bytes]:
-        """The test packets to send now, by member. `silent`: the WireGuard keys of the tunnels that do not answer."""
+    def take_due(
+        self, view: View, suspected: AbstractSet[bytes], silent: AbstractSet[bytes], stats: _Stats, now: float
+    ) -> dict[NodeKey, bytes]:
+        """The test packets to send now, by member. `suspected` and `silent` are the WireGuard keys of tunnels."""
         tested = self._take_due_retries(view, now)
         if now >= self._test_all_endpoints_at:
             # A member may be silent only because the first of its endpoints is dead.
@@ -154,16 +162,35 @@ class UdpTests:
             with_other_endpoints = [key for key in peers if len(view.members[key].direct_endpoints) > 1]
             tested += with_other_endpoints[:MEMBERS_TESTED]
         else:
-            tested += self._test_after_silence(view, silent - self._inconclusive_tunnels(view), stats, now)
+            inconclusive = self._inconclusive_tunnels(view)
+            # A fast tunnel is silent a moment after its suspicion, and gets its test then. A slow one takes seconds.
+            slow_suspected = {key for key in suspected if self._margin.of(key)}
+            failing = (slow_suspected | silent) - inconclusive
+            self._forget_recovered(failing)
+            tested += self._test_after_silence(view, silent - inconclusive, stats, now)
+            tested += self._test_after_suspicion(view, failing, stats, now)
         return self._build_packets(tested, view)
 
-    def _test_after_silence(self, view: View, silent: AbstractSet[bytes], stats: _Stats, now: float) -> list[NodeKey]:
-        """Start a test if a tunnel has fallen silent, or unblock UDP if none is left. Returns the members to test."""
-        had_failures = self.udp_blocked or bool(self._silent)
-        if had_failures and not silent and not self._tcp_members:
+    def _forget_recovered(self, failing: AbstractSet[bytes]) -> None:
+        had_failures = self.udp_blocked or bool(self._suspected or self._silent)
+        if had_failures and not failing and not self._tcp_members:
             # The failed tunnels answer again or are gone. No retry is left that could end the blocked state.
             self._mark_udp_working()
+        self._suspected &= failing
 
+    def _test_after_suspicion(self, view: View, failing: set[bytes], stats: _Stats, now: float) -> list[NodeKey]:
+        """Start a test if a tunnel is newly suspected. Returns the members to test."""
+        newly_suspected = failing - self._suspected - self._silent
+        if not newly_suspected or self._unanswered_since is not None:
+            return []
+        other_peers = self._testable_peers(view, failing, stats)[:MEMBERS_TESTED]
+        if other_peers:  # Without them, only the tunnel's own handshakes can tell whether the suspicion is right.
+            self._suspected |= newly_suspected
+            self._unanswered_since = now
+        return other_peers
+
+    def _test_after_silence(self, view: View, silent: AbstractSet[bytes], stats: _Stats, now: float) -> list[NodeKey]:
+        """Start a test if a tunnel has fallen silent. Returns the members to test."""
         self._silent &= silent
         newly_silent = silent - self._silent
         awaits_answer = self._unanswered_since is not None
@@ -193,10 +220,18 @@ class UdpTests:
                 continue
             entropy = self._entropy(ENTROPY_BYTES)
             self._test_entropy[member.key] = entropy
+            timestamp = self._next_timestamp()
             # A member with a key of small order gets no packet, and so does not answer.
             with suppress(RemoteError):
-                packets[member.key] = initiation(self._own, member.certified.wireguard, self._wall(), entropy)
+                packets[member.key] = initiation(self._own, member.certified.wireguard, timestamp, entropy)
         return packets
+
+    def _next_timestamp(self) -> float:
+        """WireGuard ignores an initiation that is no newer than the last one, and `wall` has only whole seconds."""
+        wall = self._wall()
+        is_same_second = int(self._timestamp) == wall
+        self._timestamp = self._timestamp + TIMESTAMP_STEP if is_same_second else wall
+        return self._timestamp
 
     def _take_due_retries(self, view: View, now: float) -> list[NodeKey]:
         due = []
