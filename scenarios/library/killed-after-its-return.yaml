@@ -1,5 +1,5 @@
-# The others' connection attempts have backed off while the host was away. Yet they redial it as soon as its connections
-# close, and so know of the failure before any heartbeat is overdue.
+# The others' connection attempts back off while the host is away. After its return, they redial it as soon as its
+# connections close, and so know of the failure before any heartbeat is overdue.
 about: a daemon is killed just after its return, and the others know it at once
 nodes: 3
 hosts:

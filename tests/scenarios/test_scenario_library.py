@@ -61,7 +61,7 @@ def test_there_are_twenty_and_they_use_nearly_all_verbs() -> None:
     [
         ("actors.relay.table.RelayTable.route", None, "peers-lose-each-other", 5),
         ("smeg.paths.endpoint_search.EndpointSearches.note_ping_reply", None, "cut-after-a-short-fault", 4),
-        ("actors.gossip.edges.link_monitor.LinkMonitor.redial", None, "killed-after-its-return", 3),
+        ("actors.gossip.monitored_links.MonitoredLinks.disconnected", None, "killed-after-its-return", 3),
         ("actors.gossip.edges.peer_search.PeerSearch.act", [], "server-starts-last", 5),
     ],
 )
