@@ -24,7 +24,7 @@ timeline: [{traffic: {hosts: laptop, to: laptop}}]
 
 
 def relayed_laptops(pings: str = "yes") -> SimulatedTestbed:
-    stage = SimulatedTestbed(parse(SCRIPT.replace("PINGS", pings), "loss.yaml"), 3, 1)
+    stage = SimulatedTestbed(parse(SCRIPT.replace("PINGS", pings), "loss.yaml"), 3, 2)
     stage.set_up(Nobody())
     assert talk(stage, PAIR, 10) == []
     assert ("loss" in stage.hosts["laptop-1"].dashboard.why("laptop-2", 0)) == (pings == "yes")
