@@ -62,9 +62,10 @@ def test_no_ping_is_lost_and_everybody_keeps_access(release, world, stack, tmp_p
     for peer in peers:
         peer.start(*launcher(release))
     form_mesh(peers, "home")
-    founder.cli("admin", "add", "admin")
+    old_cli = ["env", f"PATH={release['PATH']}", "smeg-cli"]
+    founder.host.run([*old_cli, "admin", "add", "admin"])
     founder.call("rules-apply", mesh="home", text="allow: [{to: founder}]")
-    wait_for("it is an admin", lambda: not admin.cli("invite", check=False).returncode, 30)
+    wait_for("it is an admin", lambda: not admin.host.run([*old_cli, "invite"], check=False).returncode, 30)
     user.run("cat >token.txt", input=founder.call("invite", mesh="home")["token"])
     user.run(f"PATH={release['PATH']} smeg-cli up --userspace --forward 5432:founder:8000 - <token.txt")
 
