@@ -18,7 +18,7 @@ pytestmark = pytest.mark.long
 READ = """
 import json, sys
 from smeg.documents.verifier import Verifier
-from actors.membership.ledger import Ledger
+from smeg.membership.ledger import Ledger
 from smeg.documents.signed_settings import newest
 mesh, wall, documents = json.load(sys.stdin)
 ledger = Ledger(mesh, Verifier())
