@@ -267,8 +267,10 @@ class Rules(Scheduled):
 
     def _is_admin(self, snapshot: m.FactsChanged) -> bool:
         own = snapshot.facts.members.get(self._own)
-        admins = snapshot.authority.admins
-        return own is not None and any(each.key == own.key or is_founder(own.certified, each) for each in admins)
+        if own is None:
+            return False
+        # The founder's admin key differs from its node key.
+        return any(each.key == own.key or is_founder(own.certified, each) for each in snapshot.authority.admins)
 
     def _set_interface(self, mesh: _Mesh, interface: str, former_interface: str, now: float) -> list[Message]:
         """Record the mesh's interface. If it is new, deny all connections on it until the rules are known."""

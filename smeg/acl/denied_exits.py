@@ -14,7 +14,7 @@ from smeg.model.routes.advertisement_labels import is_for_routes
 
 
 def denied_exits(facts: MeshFacts, own: NodeKey, needed: Services | None = None) -> frozenset[NodeKey]:
-    """Those of the other members with routes, even withheld ones, through which `own` may reach no port of the
+    """The other routers, even with withheld routes, through which `own` may reach no port of the
     internet, or none of `needed`. Empty if this node has lost the rules: the exit nodes still enforce them."""
     rules = effective_rules(facts)
     if rules.is_open or facts.settings.are_rules_lost or own not in facts.members:

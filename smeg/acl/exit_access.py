@@ -39,8 +39,8 @@ def distinct_exits(exits: Bitmap, *accesses: Access) -> list[Bitmap]:
 
 
 def onward_grants(access: Access, forwarder: NodeKey) -> list[Grant]:
-    """What a forwarder may send on: that which is allowed at every member that it may use as an exit node, and at
-    itself if it is one. Neither its choice, a failover, a new exit node nor a further hop can then open a gap."""
+    """The traffic that a forwarder may forward. It must be allowed at every exit node that the forwarder may use, and
+    at itself if it is one. Then no choice, failover, new exit node or further hop can open a gap."""
     internet = access.internet_index
     grants = access.grants_to(internet)
     index = access.member_indexes.get(forwarder)

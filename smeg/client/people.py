@@ -47,7 +47,7 @@ class PersonRow(TypedDict):
     reach: list[str]
     """The destinations to which her guest machines may connect, besides those that rules give them."""
     void_reach: list[str]
-    """Those in `reach` that do not give the internet although they name it, as the rules use `via`."""
+    """The destinations in `reach` that do not give the internet although they name it, as the rules use `via`."""
 
 
 class People(TypedDict):

@@ -1,4 +1,4 @@
-"""What commands refuse and say in a mesh whose rules use `via`."""
+"""The refusals and warnings of commands in a mesh whose rules use `via`."""
 
 import pytest
 

@@ -39,7 +39,7 @@ def checked(*rules: str, rest: str = "") -> CheckedRules:
 
 
 def admitted(node: str, *rules: str, onward: bool = False, port: str = "443/tcp") -> set[str]:
-    """Whom the filter of a member lets out to the internet, or on to another exit node."""
+    """The sources that a member's filter forwards to the internet, or to another exit node."""
     result = checked(*rules)
     assert not result.mistakes
     found = targets(result.signed.access(ENTITIES), key(node), [MESH])

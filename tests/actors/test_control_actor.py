@@ -218,7 +218,7 @@ def test_the_watchdog_is_fed_although_the_inbox_is_never_empty(watched: ControlA
 
 @pytest.fixture
 def told(control: Control, monkeypatch: pytest.MonkeyPatch) -> SimpleQueue[Message]:
-    """What other threads tell the Control actor."""
+    """The messages that other threads send to the Control actor."""
     messages: SimpleQueue[Message] = SimpleQueue()
     monkeypatch.setattr(type(control.actor.address), "tell", lambda self, message: messages.put(message))
     control.tell(MEMBERS, STARTED, APPLIED)

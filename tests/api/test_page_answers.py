@@ -106,7 +106,7 @@ def test_the_users_of_a_subnet_are_listed_and_named_before_they_lose_it(browser:
 def test_the_users_of_an_exit_node_are_named_and_then_report_its_loss(browser: Browser, home: Home) -> None:
     with opened(browser, home.api) as page:
         open_tab(page, "Routes")
-        # What vps has relayed for laptop is no use of its exit node.
+        # Relaying laptop's packets does not make it a user of the exit node.
         page.get_by_text("Users of vps: nobody now.").wait_for()
     home.laptop.cli_in_process("exit", "use")
     wait_for("laptop reaches the internet", lambda: fetches(home.laptop, WEB_4), 30)

@@ -51,7 +51,7 @@ type QueryHandler[A: Fields, R: Fields] = Callable[[Query, A], R]
 QUERIES: dict[Command[Any, Any], QueryHandler[Any, Any]] = {}
 type SlowQueryHandler[A: Fields, R: Fields] = Callable[[Query, A], Callable[[], R]]
 SLOW_QUERIES: dict[Command[Any, Any], SlowQueryHandler[Any, Any]] = {}
-"""Those of the `QUERIES` that the Control actor finishes on another thread."""
+"""The `QUERIES` that the Control actor finishes on another thread."""
 PRECHECKS: dict[Command[Any, Any], Callable[[Query, Any], None]] = {}
 
 

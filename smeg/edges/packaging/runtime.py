@@ -102,7 +102,7 @@ def _copy_libraries(tools: Tools, conda: Path, folder: Path) -> list[Path]:
 
 
 def _refuse_foreign_search_paths(dynamic_sections: str) -> None:
-    """Whoever can create such a folder on a host could have the daemon load their code."""
+    """An absolute RPATH would let any user who can create that folder inject code into the daemon."""
     for search_path in re.findall(r"\((?:RPATH|RUNPATH)\).*\[(.+)\]", dynamic_sections):
         if not all(folder.startswith("$ORIGIN") for folder in search_path.split(":")):
             raise ClickException(f"a binary would load libraries from outside the release: {search_path}")

@@ -111,7 +111,7 @@ class ConnectionCheck:
         return self._service_addresses.get(destination.site) if destination.is_service else None
 
     def _served_at(self, destination: Entity) -> Services:
-        """What rules can allow at a destination. A service address has only its ports, and answers pings."""
+        """The ports that rules can allow at a destination. A service address has only its own, and answers pings."""
         service = self._service_at(destination)
         if service is None:
             return EVERYTHING
