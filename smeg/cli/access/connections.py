@@ -32,7 +32,8 @@ def connections(settings: CliSettings, mesh: str, node: str | None, denied: bool
     It covers the last week, by default on this machine.
 
     `allowed` passed all firewalls, even if nothing listens. `denied` did not pass, and the access rules forbid it.
-    `blocked` did not pass although they allow it: the cause is the machine's own firewall, or earlier rules.
+    `blocked` did not pass although they allow it: the cause is the machine's own firewall, earlier rules, or an
+    exit node's closed LAN.
     """
     settings.show(connections_of(settings.ask, mesh, node or "", source or "", denied), _show)
 
