@@ -44,6 +44,13 @@ yaml.SafeLoader.get_single_node = lambda loader: parses.append(loader) or parse(
 daemon.run = lambda *arguments: print(len(parses))
 program.main()
 """
+# Exits between the imports and the start of the actors.
+PRINT_ANNOTATIONS = """
+import sys
+from actors import program
+program._use_one_malloc_arena = lambda: sys.exit(repr(sys.modules["actors.daemon"].run.__annotations__))
+program.main()
+"""
 
 
 def modules(report: str) -> Counter[str]:
@@ -68,6 +75,13 @@ def test_the_configuration_is_parsed_once(tmp_path: Path) -> None:
     (file := tmp_path / "node.yaml").write_text(f"stateDir: {tmp_path}/state\n")
     command = [sys.executable, "-c", COUNT_YAML_PARSES, "--config", file]
     assert subprocess.check_output(command, text=True, timeout=GENEROUS) == "1\n"
+
+
+def test_the_daemon_keeps_no_annotations_of_functions(tmp_path: Path) -> None:
+    """They would take 5 MiB."""
+    (file := tmp_path / "node.yaml").write_text(f"stateDir: {tmp_path}/state\n")
+    command = [sys.executable, "-c", PRINT_ANNOTATIONS, "--config", file]
+    assert subprocess.run(command, capture_output=True, text=True, timeout=GENEROUS).stderr == "{}\n"
 
 
 def test_the_libraries_of_status_on_a_terminal(tmp_path: Path) -> None:
