@@ -11,6 +11,7 @@ A node's *record* is its signed description of itself, and `serial` numbers orde
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable
 
 from immutables import Map
@@ -79,7 +80,7 @@ class Removals:
         self._orphan_cache = Map()
 
         affected = {document.subject for document in changed}
-        affected |= self._users_of_revoked_invites(changed)
+        affected |= self._excluded_by(changed)
         if any(isinstance(document, ExpiredTokens) for document in changed):
             affected |= self._update_retired()
         if any(isinstance(document, Confirmation) for document in changed):
@@ -90,12 +91,21 @@ class Removals:
         # Descendants are found by their certificates, because a node between two of them may have no record.
         return affected | self._chain.descendants(affected)
 
-    def _users_of_revoked_invites(self, documents: Iterable[AdminDocument]) -> set[NodeKey]:
-        """The nodes that joined with an invitation for which `documents` have a closed revocation."""
-        invites = {each.invite for each in documents if isinstance(each, Revocation) and each.closed}
-        if not invites:
+    def _excluded_by(self, documents: Iterable[AdminDocument]) -> set[NodeKey]:
+        """The users of an invitation that a revocation among `documents` does not list as staying."""
+        by_invite: defaultdict[bytes | None, list[Revocation]] = defaultdict(list)
+        for document in documents:
+            if isinstance(document, Revocation) and document.closed:
+                by_invite[document.invite].append(document)
+        if not by_invite:
             return set()
-        return {each.node for each in self._chain.credentials.values() if each.joined_with in invites}
+
+        excluded: set[NodeKey] = set()
+        for certified in self._chain.credentials.values():
+            for revocation in by_invite.get(certified.invite, ()):
+                if revocation.excludes(certified):
+                    excluded.add(certified.node)
+        return excluded
 
     def _index(self, document: AdminDocument) -> None:
         self._applied = self._applied.set(document.node, document)

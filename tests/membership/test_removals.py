@@ -237,3 +237,12 @@ def test_a_confirmed_member_that_is_not_listed_outlasts_the_expiry_of_its_token_
     end = seal_invite_revocation(MESH.id, token.document.hash, MESH.admin, MESH.admin_seed, [listed.key], at)
     store.take(document.raw for document in (end, *MESH.confirm([confirmed])))
     assert set(store.members) == {FOUNDER.key, listed.key} | ({confirmed.key} if expired else set())
+
+
+def test_an_eviction_that_closes_an_invitation_reconsiders_only_the_users_that_it_does_not_keep() -> None:
+    invite = MESH.invite("many", uses=9)
+    evicted, kept, unlisted = (MESH.joined(name, invite, FOUNDER) for name in ("evicted", "kept", "unlisted"))
+    store = store_with(FOUNDER, evicted, kept, unlisted)
+    eviction = VERIFIER.read(MESH.lasting_evict(evicted, [kept], closed=True).raw)
+    store.replica.add_remove(eviction)
+    assert store.roster.removals.update([eviction.node]) == {evicted.key, unlisted.key}
