@@ -9,7 +9,7 @@ const MAX_ROWS = 50;
 const RESULTS = {
   allowed: "allowed",
   denied: "denied by the access rules",
-  blocked: "blocked by its firewall or earlier rules",
+  blocked: "blocked by its firewall, earlier rules or a closed LAN",
   unknown: "result unknown",
 };
 
