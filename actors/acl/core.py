@@ -2,7 +2,7 @@
 
 1. The rules are a mesh setting that an admin has signed. They arrive in `FactsChanged`, and so does a rollback.
 2. `effective_rules` unpacks the setting, with the id that each name had when it was signed, and adds the guests' reach.
-3. `KnownEntities` lists the members, devices and subnets, and `targets` computes which of their addresses may reach
+3. `entities.py` lists the members, devices and subnets, and `targets` computes which of their addresses may reach
    which local ports. This is repeated when the members or their annexes change.
 4. `rules_filter` renders chains and sets. The actor in `actors/host/actor.py` loads them, and replies with
    `FilterLoaded`.
@@ -30,7 +30,7 @@ from msgspec import Struct, field
 from smeg import messages as m
 from smeg.acl.crossings import Crossings, crossings
 from smeg.acl.effective_rules import EffectiveRules, bridged_prefixes, effective_rules
-from smeg.acl.entities import Entity, KnownEntities, Network, protected_entities
+from smeg.acl.entities import Entity, Network, member_entities, other_entities, protected_entities
 from smeg.acl.in_memory import DryRunRulesTable
 from smeg.acl.log_table import log_chains
 from smeg.acl.named_members import NamedMembers
@@ -78,7 +78,6 @@ class _Enforcement(NamedTuple):
 class _CompiledAccess(Struct):
     """Caches who may reach this node's addresses (`targets`), and what it and its devices may reach (`senders`)."""
 
-    entities: KnownEntities
     named_members: NamedMembers | None = None
     inputs: tuple[EffectiveRules, Sequence[Entity], tuple[Network, ...], tuple[Network, ...]] | None = None
     targets: Targets = ()
@@ -87,10 +86,9 @@ class _CompiledAccess(Struct):
     networks: tuple[Network, ...] = ()
 
     def update(self, mesh_id: str, facts: MeshFacts, rules: EffectiveRules, own: NodeKey) -> None:
-        self.entities.update(facts)
         if self.named_members is None or self.named_members.rules != rules:
             self.named_members = NamedMembers(rules, own)
-        entities = self.named_members.relevant(self.entities.of_members, self.entities.others)
+        entities = self.named_members.relevant(member_entities(facts), other_entities(facts))
         # Devices from `export --static` have an IPv4 network of their own.
         networks = overlay_prefix(mesh_id), facts.network, exported_device_network(mesh_id)
         bridged = bridged_prefixes(facts) if rules.expects_guests else ()
@@ -261,8 +259,7 @@ class Rules(Scheduled):
 
     def _mesh(self, mesh_id: str) -> _Mesh:
         if mesh_id not in self._meshes:
-            access = _CompiledAccess(KnownEntities(mesh_id))
-            self._meshes[mesh_id] = _Mesh(mesh_id, access, MeshFacts.without_documents(mesh_id))
+            self._meshes[mesh_id] = _Mesh(mesh_id, _CompiledAccess(), MeshFacts.without_documents(mesh_id))
         return self._meshes[mesh_id]
 
     def _is_admin(self, snapshot: m.FactsChanged) -> bool:

@@ -61,4 +61,4 @@ class MeshState(Struct, frozen=True, dict=True):
 
     @property
     def selection(self) -> Selection:
-        return Selection(self.members, self.facts.facts.settings, self.own)
+        return Selection(self.members, self.facts.facts, self.own)

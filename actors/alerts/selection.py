@@ -21,15 +21,15 @@ from smeg.model.membership.name_resolution import (
     unknown_node,
 )
 from smeg.model.membership.precedence import prefer_permanent, tenure_of
-from smeg.model.settings.settings_in_force import SettingsInForce
+from smeg.model.mesh_facts import MeshFacts
 
 
 class Selection:
     """Applies selectors to one state of a mesh."""
 
-    def __init__(self, members: Members, settings: SettingsInForce, own: NodeKey) -> None:
+    def __init__(self, members: Members, facts: MeshFacts, own: NodeKey) -> None:
         self._members = members
-        self._settings = settings
+        self._facts = facts
         self._own = own
 
     def bind_strictly(self, subscription: Subscription, pruned: frozenset[NodeKey]) -> dict[str, NodeKey]:
@@ -74,7 +74,7 @@ class Selection:
 
     def watched_services(self, subscription: Subscription, bindings: Mapping[str, NodeKey]) -> frozenset[str]:
         """All of them, or with `--watch` those that a watched member provides."""
-        services = self._settings.service_addresses
+        services = self._facts.settings.service_addresses
         if not subscription.watch:
             return frozenset(services)
         # An evicted provider is no longer watched, but its service may now have none.
@@ -95,5 +95,5 @@ class Selection:
         found = {key for key in bound if key in self._members}
         tags = {each.removeprefix(TAG_PREFIX) for each in selectors if each.startswith(TAG_PREFIX)}
         if tags:
-            found.update(key for key, member in self._members.table.items() if tags & self._settings.tags_of(member))
+            found.update(key for key, member in self._members.table.items() if tags & self._facts.tags_of(member))
         return found

@@ -13,17 +13,15 @@ from smeg.model.settings.owners import GUEST
 def awaits_guest(inventory: Inventory) -> bool:
     """Whether a guest has an open invitation, has expired and can be extended, or is ephemeral and offline."""
     facts = inventory.facts
-    if not facts.settings.tag_documents:
-        return False
     members = inventory.members
     absent = [*members.past_end.values(), *members.quarantined.values()]
     if len(members.with_hidden) > len(facts.members):
         absent += (member for key, member in members.with_hidden.items() if key not in facts.members)
-    if any(GUEST in facts.settings.tags_of(member) for member in absent):
+    if any(GUEST in facts.tags_of(member) for member in absent):
         return True
 
     # Counting the uses of tokens takes a pass over all certificates, which most meshes are spared.
-    states = facts.settings.merged_states
+    states = facts.settings.states_with_prefix(tags.INVITATION_PREFIX)
     invites = filter(None, map(tags.invite_in, states))
     if not any(GUEST in tags.tags_of_invitation(invite, states) for invite in invites):
         return False

@@ -120,7 +120,7 @@ class SnapshotPublisher:
         loss = self._recovery.loss
         if documents is last.documents and timer_state == last.clock and loss == last.loss:
             return last
-        return SettingsInForce(self._mesh, documents, timer_state, loss)
+        return replace(last, documents=documents, clock=timer_state, loss=loss)
 
     def _authority(self, settings: SettingsInForce) -> m.AuthorityChanged:
         chain = self._store.chain

@@ -26,7 +26,7 @@ from smeg.documents.certificates import AdminCertificate, InviteCertificate, Rol
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Member
-from smeg.documents.removes import AdminDocument
+from smeg.documents.removes import AdminDocument, ExpiredTokens
 from smeg.documents.tokens import Contact
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
@@ -97,13 +97,14 @@ class MemberDirectory:
         return self._inventory
 
     def documents[D: AdminDocument](self, kind: type[D]) -> list[D]:
-        return [each for each in self.facts.settings.documents.values() if isinstance(each, kind)]
+        """The documents of any kind but `SettingPart`."""
+        return self.facts.settings.documents_of(kind)
 
     def setting(self, name: str) -> MergedState:
         return self.facts.settings.merged_state(name)
 
     def retired_tokens(self) -> RetiredTokens:  # Expired tokens that were garbage-collected.
-        return RetiredTokens(self.facts.settings.documents.values())
+        return RetiredTokens(self.documents(ExpiredTokens))
 
     def users_by_invite(self) -> dict[bytes, set[NodeKey]]:
         """By invitation hash, the nodes that have joined with it, except garbage-collected ephemeral ones."""
@@ -185,7 +186,7 @@ class MemberDirectory:
 
     def all_members(self) -> dict[NodeKey, Member]:
         """Including hidden and quarantined ones, and those whose access has expired."""
-        return {**self.with_hidden, **self.quarantined, **self.past_end}
+        return dict(chain(self.with_hidden.items(), self.quarantined.items(), self.past_end.items()))
 
     def absent(self) -> dict[NodeKey, Member]:
         """The hidden, forgotten and expired nodes."""

@@ -17,7 +17,7 @@ from smeg.commands.members import IDENTIFY, IdentifyRequest, IdPrefixMatch
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.crdt.former_members import former_member_error
 from smeg.crdt.inventory import Inventory
-from smeg.documents.addresses import node_id
+from smeg.documents.addresses import NODE_ID_LENGTH, node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
@@ -48,7 +48,7 @@ def matching_nodes(directory: MemberDirectory, text: str) -> list[NodeKey]:
     """All nodes and admin keys that a text matches, including forgotten and former nodes. Raises `LocalError` if the
     text is a former member's name that happens to be a prefix of another node's id."""
     inventory = directory.inventory
-    found = NameResolver(_named_nodes(directory, inventory)).meanings(text)
+    found = NameResolver(_named_nodes(directory, inventory, text)).meanings(text)
     _check_not_stale(directory, inventory, text, found)
     return found
 
@@ -65,7 +65,7 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | FoundDevic
     directory = context.directory
     inventory = context.inventory
     devices = list(inventory.device_candidates())
-    candidates: list[Candidate[_Match]] = [*_named_nodes(directory, inventory), *devices]
+    candidates: list[Candidate[_Match]] = [*_named_nodes(directory, inventory, text), *devices]
     found = NameResolver(candidates).meanings(text)
     _check_not_stale(directory, inventory, text, found)
     _check_unique(directory, inventory, text, found, devices)
@@ -128,13 +128,20 @@ def _not_a_member(directory: MemberDirectory, text: str, former: str, names: Ite
     return explanation if explanation is not None else unknown_node(text, names=names)
 
 
-def _named_nodes(directory: MemberDirectory, inventory: Inventory) -> Iterable[Candidate[NodeKey]]:
-    """Each known node and admin key once. Those that the inventory lacks have only an id."""
+def _named_nodes(directory: MemberDirectory, inventory: Inventory, text: str) -> Iterable[Candidate[NodeKey]]:
+    """Each known node and admin key that `text` could mean, once. Those that the inventory lacks have only an id."""
+    name = canonical(text)
+    id_prefix = name[:NODE_ID_LENGTH]
+    known = directory.all_known_nodes().union(inventory.nodes, (admin.key for admin in directory.admins))
+    with_id = {key for key in known if node_id(key).startswith(id_prefix)}
+    with_name = {key for key, entry in inventory.nodes.items() if name in names_of(entry.member)}
+
     # A later candidate replaces an earlier one for the same key.
+    admin_keys = with_id.intersection(admin.key for admin in directory.admins)
     in_order = (
-        *(Candidate(key, node_id(key), (), LAST_RANK) for key in directory.all_known_nodes()),
-        *(Candidate(admin.key, node_id(admin.key), (), State.FORGOTTEN.rank) for admin in directory.admins),
-        *inventory.node_candidates(),
+        *(Candidate(key, node_id(key), (), LAST_RANK) for key in sorted(with_id)),
+        *(Candidate(key, node_id(key), (), State.FORGOTTEN.rank) for key in admin_keys),
+        *inventory.node_candidates(sorted(inventory.nodes.keys() & (with_id | with_name))),
     )
     return {each.value: each for each in in_order}.values()
 
@@ -163,7 +170,7 @@ def _check_unique(
 ) -> None:
     """Raises `LocalError` unless exactly one match was `found`."""
     if not found:
-        candidates = (*inventory.node_candidates(), *devices)
+        candidates = (*inventory.node_candidates(inventory.nodes), *devices)
         best_ranked = (each for each in candidates if each.rank == 0)
         names = (name for each in best_ranked for name in each.names)
         raise _not_a_member(directory, text, former=text, names=names)

@@ -40,6 +40,7 @@ SAME_OWNER = f"tag:{owners.SELF}"
 """As a destination: the machines with the same owner as the source."""
 ANY_EXIT: Bitmap = -1
 """Has every bit."""
+_OWNER_LABELS = f"tag:{owners.NAMED}", f"tag:{owners.SIGNED_IN}"
 _MAX_INDEXED = 16
 """A rule with more entities than this on one side is not indexed by that side, but scanned."""
 
@@ -138,11 +139,19 @@ class Access:
 
     @cached_property
     def _by_owner(self) -> Mapping[str, Bitmap]:
-        result: defaultdict[str, Bitmap] = defaultdict(int)
-        for i, entity in enumerate(self.entities):
-            if owner := owners.owner_of(entity.tags):
-                result[owner.id] |= 1 << i
+        """A machine with several owners counts for the one with the lowest id, as in `owner_of`."""
+        result: dict[str, Bitmap] = {}
+        assigned = 0
+        for label in sorted(each for each in self._by_label if each.startswith(_OWNER_LABELS)):
+            if machines := self._by_label[label] & ~assigned:
+                result[label] = machines
+                assigned |= machines
         return result
+
+    @cached_property
+    def tags(self) -> frozenset[str]:
+        """The tags that any entity has."""
+        return frozenset[str]().union(*(entity.tags for entity in self.entities))
 
     @cached_property
     def initiators(self) -> Bitmap:
@@ -249,9 +258,7 @@ class Access:
             elif name in self._bitmaps:
                 continue
             elif name in self.groups:
-                # The 0 is only a placeholder: the parser leaves no cycles among groups.
-                self._bitmaps[name] = 0
-                pending.append((name, True))
+                pending.append((name, True))  # The parser leaves no cycles among groups.
                 pending.extend((each, False) for each in self.groups[name])
             else:
                 self._bitmaps[name] = self._matching(name)
@@ -259,11 +266,11 @@ class Access:
     def _matching(self, name: str) -> Bitmap:
         """The entities for a name that is no group: a keyword, a tag, a site, a machine or a network."""
         if name == ALL:
-            return self.where(lambda entity: entity.kind in IN_MESH)
+            return self.of_kind(*IN_MESH)
         if self.means_non_guests(name):
             return self._matching(ALL) & ~self.guests
         if name == INTERNET:
-            return self.where(lambda entity: entity.kind is Kind.INTERNET)
+            return self.of_kind(Kind.INTERNET)
         if name.startswith(("tag:", "site:")):
             return self._by_label.get(name, 0)
 
@@ -320,7 +327,12 @@ class Access:
         return NetworkIndex((entity.real_prefix, i) for i, entity in networks if entity.networks)
 
     def where(self, predicate: Callable[[Entity], bool]) -> Bitmap:
-        return sum(1 << i for i, entity in enumerate(self.entities) if predicate(entity))
+        # Adding one bit after another would copy the bitmap for each entity.
+        digits = ["1" if predicate(entity) else "0" for entity in reversed(self.entities)]
+        return int("".join(digits) or "0", 2)
+
+    def of_kind(self, *kinds: Kind) -> Bitmap:
+        return self.where(lambda entity: entity.kind in kinds)
 
     def rules_to(self, destination: int) -> Iterator[ResolvedRule]:
         """The rules that let anybody reach the entity with this index, in the order of the file."""

@@ -41,7 +41,7 @@ def crossings(access: Access, bridged: Iterable[Network], own: NodeKey) -> Cross
     def addresses_in(bitmap: Bitmap) -> Sources:
         return addresses(access.entities[index] for index in indexes(bitmap))
 
-    non_guests = access.where(lambda entity: entity.kind in IN_MESH) & ~access.guests
+    non_guests = access.of_kind(*IN_MESH) & ~access.guests
     # A subnet router in the mesh wins against a bridge with the same prefix.
     of_guests = addresses_in(access.guests)
     passing = (Entity(Kind.OUTSIDE, str(each), str(each), (each,)) for each in bridged if each not in of_guests)

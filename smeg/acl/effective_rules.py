@@ -12,7 +12,7 @@ from ipaddress import IPv6Network
 from msgspec import Struct, field
 
 from smeg.acl.access import Access, Reaches
-from smeg.acl.entities import Entity, as_network
+from smeg.acl.entities import Entity, as_network, known_entities
 from smeg.acl.guests import NON_GUESTS
 from smeg.acl.ownership import with_named_networks, with_named_parts
 from smeg.acl.parser import ALL, INTERNET, Rule, Rules
@@ -75,6 +75,15 @@ def effective_rules(facts: MeshFacts, proposed: SignedRules | None = None) -> Ef
 
 def proposed_access(facts: MeshFacts, proposed: SignedRules, entities: Sequence[Entity]) -> Access:
     return effective_rules(facts, proposed).access(entities)
+
+
+def signed_access(facts: MeshFacts) -> Access:
+    """The access of all entities under the signed ACL. Further questions about the same facts reuse its indexes."""
+    return facts.derive(_signed_access)
+
+
+def _signed_access(facts: MeshFacts) -> Access:
+    return proposed_access(facts, rules_of(facts.settings.rules.setting), known_entities(facts))
 
 
 def bridged_prefixes(facts: MeshFacts) -> tuple[IPv6Network, ...]:

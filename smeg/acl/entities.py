@@ -6,12 +6,11 @@ also has a *mapped* prefix (1:1 NAT). `MeshFacts.numbers.kept` has the host part
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Mapping
 from enum import Enum
-from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from smeg.commands.values import MIN_ID_PREFIX
 from smeg.documents.addresses import host_prefix, node_id, overlay_address, overlay_prefix
@@ -19,6 +18,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.model.addressing import ipv4
 from smeg.model.devices.device_list import as_enabled, spare_peer_of
 from smeg.model.membership.annex_table import Annexes, authors
+from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import Candidate, NameResolver
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.advertisement_labels import advertised, is_for_routes, originated_networks
@@ -121,9 +121,27 @@ def known_entities(facts: MeshFacts) -> tuple[Entity, ...]:
 
 
 def _all_entities(facts: MeshFacts) -> tuple[Entity, ...]:
-    known = KnownEntities(facts.mesh)
-    known.update(facts)
-    return (*(known.of_members[key] for key in facts.members), *known.others)
+    return (*map(member_entities(facts).table.__getitem__, facts.members), *other_entities(facts))
+
+
+def member_entities(facts: MeshFacts) -> TrackedMap[NodeKey, Entity]:
+    """An unchanged member keeps its entity from earlier facts."""
+    return facts.derive(_advance_members).by_key
+
+
+def _advance_members(facts: MeshFacts) -> _MemberEntities:
+    return facts.latest.advance(_MemberEntities, lambda earlier: earlier.after(facts))
+
+
+def other_entities(facts: MeshFacts) -> tuple[Entity, ...]:
+    """The devices, the subnets and the internet."""
+    return facts.derive(_other_entities)
+
+
+def _other_entities(facts: MeshFacts) -> tuple[Entity, ...]:
+    advertisers = _advertisers(facts)
+    exit_nodes = frozenset(key for key, own in advertisers.items() if DEFAULT_ROUTE in advertised(own))
+    return (*_devices(facts), *_networks(facts, advertisers), replace(INTERNET_ENTITY, via=exit_nodes))
 
 
 def protected_entities(facts: MeshFacts, own: NodeKey) -> list[Entity]:
@@ -137,41 +155,28 @@ def member_entity(facts: MeshFacts, key: NodeKey) -> Entity:
     return _member(facts, key, (overlay_prefix(facts.mesh), facts.network))
 
 
-class KnownEntities:
-    """Maintains the `known_entities` incrementally, reusing the entities of unchanged members."""
+class _MemberEntities(Struct, frozen=True):
+    """The entity of each member, with the inputs from which they follow."""
 
-    def __init__(self, mesh: str) -> None:
-        self._facts = MeshFacts.without_documents(mesh)
-        self.of_members: TrackedMap[NodeKey, Entity] = TrackedMap()
-        self.others: tuple[Entity, ...] = ()
-        """The devices, the subnets and the internet."""
+    by_key: TrackedMap[NodeKey, Entity] = field(default_factory=TrackedMap)
+    members: Members = field(default_factory=Members)
+    host_numbers: Mapping[NodeKey, int] = field(default_factory=dict)
+    tags: Mapping[NodeKey, frozenset[str]] = field(default_factory=dict)
+    network: IPv4Network | None = None
 
-    def update(self, facts: MeshFacts) -> None:
-        before = self._facts
-        self._facts = facts
+    def after(self, facts: MeshFacts) -> _MemberEntities:
         members = facts.members
         host_numbers = facts.numbers.kept
-        with_new_ipv4 = changed_keys(before.numbers.kept, host_numbers)
-        # The old address of a member that has rotated its key expires with time.
-        changed = members.changed_since(before.members).union(with_new_ipv4, members.rekeyed)
-        if facts.network != before.network:
+        tags = facts.member_tags.by_member
+        changed = members.changed_since(self.members)
+        changed |= changed_keys(self.host_numbers, host_numbers) | changed_keys(self.tags, tags)
+        changed |= members.rekeyed  # The old address of a member that has rotated its key expires with time.
+        if facts.network != self.network:
             changed.update(members.table)
-        elif facts.settings.tag_documents != before.settings.tag_documents:
-            changed.update(self._retagged(facts))
 
         mesh_networks = overlay_prefix(facts.mesh), facts.network
         entities = {key: _member(facts, key, mesh_networks) if key in members else None for key in changed}
-        self.of_members = self.of_members.change(entities)
-
-        advertisers = _advertisers(facts)
-        exit_nodes = frozenset(key for key, own in advertisers.items() if DEFAULT_ROUTE in advertised(own))
-        self.others = (*_devices(facts), *_networks(facts, advertisers), replace(INTERNET_ENTITY, via=exit_nodes))
-
-    def _retagged(self, facts: MeshFacts) -> Iterator[NodeKey]:
-        for key, entity in self.of_members.table.items():
-            member = facts.members.table.get(key)
-            if member is not None and facts.settings.tags_of(member) != entity.tags:
-                yield key
+        return _MemberEntities(self.by_key.change(entities), members, host_numbers, tags, facts.network)
 
 
 def _advertisers(facts: MeshFacts) -> Annexes:
@@ -180,12 +185,12 @@ def _advertisers(facts: MeshFacts) -> Annexes:
 
 def _member(facts: MeshFacts, key: NodeKey, mesh_networks: tuple[Network, ...]) -> Entity:
     member = facts.members[key]
-    addresses: list[Network] = [_host_network(IPv6Network, int(member.address))]
+    addresses: list[Network] = [IPv6Network(int(member.address))]
     rotated_key = member.certified.former
     if rotated_key is not None and rotated_key.until > facts.wall:
         addresses.append(IPv6Network(overlay_address(facts.mesh, rotated_key.wireguard)))
     if host_number := facts.numbers.kept.get(key):
-        addresses.append(_host_network(IPv4Network, int(facts.network.network_address) + host_number))
+        addresses.append(IPv4Network(int(facts.network.network_address) + host_number))
     return Entity(
         Kind.MEMBER,
         id=node_id(key)[:ID_LENGTH],
@@ -193,15 +198,9 @@ def _member(facts: MeshFacts, key: NodeKey, mesh_networks: tuple[Network, ...]) 
         networks=tuple(addresses),
         via=frozenset((key,)),
         alias=member.record.profile.alias,
-        tags=facts.settings.tags_of(member),
+        tags=facts.tags_of(member),
         mesh_networks=mesh_networks,
     )
-
-
-@lru_cache(maxsize=32768)
-def _host_network(family: Callable[[int], Network], address: int) -> Network:
-    """Making these is half the cost of a member's entity, which is listed again after each change of the mesh."""
-    return family(address)
 
 
 def _devices(facts: MeshFacts) -> Iterable[Entity]:

@@ -23,6 +23,9 @@ from smeg.model.addressing.ipv4 import member_and_device_networks
 from smeg.util.prefixes import without_holes
 from smeg.util.replacing import replace
 
+_WITH_HOLES = Kind.NETWORK, Kind.OUTSIDE
+"""The kinds of entities whose networks may contain addresses of others."""
+
 
 class Ownership:
     """Looks up which addresses belong to which entity.
@@ -36,6 +39,8 @@ class Ownership:
 
     def addresses(self, entity: Entity, seen_from: Collection[NodeKey]) -> list[Network]:
         """The networks of an entity, without the addresses that belong to others."""
+        if entity.kind not in _WITH_HOLES:
+            return list(entity.networks)
         owned: list[Network] = []
         for network in entity.networks:
             owned += without_holes(network, self._holes(entity, network, seen_from))
@@ -53,7 +58,7 @@ class Ownership:
 
     def _holes(self, entity: Entity, network: Network, seen_from: Collection[NodeKey]) -> Iterator[Network]:
         """The networks to subtract from this network of `entity`. If it is shadowed, that is the network itself."""
-        if entity.kind not in (Kind.NETWORK, Kind.OUTSIDE):
+        if entity.kind not in _WITH_HOLES:
             return
         is_real_prefix = network == entity.real_prefix
         is_remote = entity.via.isdisjoint(seen_from)

@@ -100,6 +100,9 @@ def without_items(items: frozenset[ReachItem], unwanted: Mapping[str, Reach], ho
 
 def _refuse_misread_ports(inventory: Inventory, wanted: Sequence[Reach], meshes: Mapping[str, str]) -> None:
     """Raises `LocalError` for `user:8000` if a machine is called `user`, and no person `8000`. Likewise for `tag:`."""
+    doubtful = [each.destination for each in wanted if not each.ports and ":" in each.destination]
+    if not doubtful:
+        return
     entities = known_entities(inventory.facts)
     machines = {entity.name for entity in entities}
     existing = {_SELF, *(_MESH + name for name in meshes.values())}
@@ -108,7 +111,7 @@ def _refuse_misread_ports(inventory: Inventory, wanted: Sequence[Reach], meshes:
         if owner := owner_of(entity.tags):
             existing.add(USER + owner.name)
 
-    for name in (each.destination for each in wanted if not each.ports and each.destination not in existing):
+    for name in (each for each in doubtful if each not in existing):
         keyword, _, port = name.partition(":")
         item = ReachItem(keyword, port=port)
         if port and keyword in machines and services_of(item):

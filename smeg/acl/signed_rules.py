@@ -267,6 +267,8 @@ def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]
 def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
     """Mistakes: source networks that contain members' addresses. Such a rule does not allow these members, although
     its author may expect that."""
+    if not access.of_kind(Kind.OUTSIDE):
+        return []
     members = NetworkIndex((entity.real_prefix, entity) for entity in access.entities if entity.kind is Kind.MEMBER)
 
     def is_source_around_members(entity: Entity) -> bool:
@@ -283,7 +285,7 @@ def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
 
 def _warnings(access: Access, rules: Rules) -> Diagnostics:
     """Warnings for names without effect: sources that cannot connect, and tags, sites and subnets that nobody has."""
-    known = {f"tag:{tag}" for entity in access.entities for tag in entity.tags}
+    known = {f"tag:{tag}" for tag in access.tags}
     known |= {f"site:{entity.site}" for entity in access.entities if entity.site}
     in_mesh = access.where(lambda entity: entity.kind is not Kind.OUTSIDE)
     in_allow_rules = set(access.leaves(name for rule in rules.allow for name in (*rule.sources, *rule.destinations)))
@@ -329,7 +331,8 @@ def _similar_names(name: str, known: Collection[str]) -> list[str]:
 
 def _tags_in_other_spellings(access: Access, rules: Rules) -> Iterator[tuple[int, str]]:
     """Finds non-ASCII tags that are not normalised, as 1.2 signed them. They match only after a new grant."""
-    for entity in access.entities:
+    odd = {tag for tag in access.tags if label_or_text(tag) != tag}
+    for entity in (each for each in access.entities if not odd.isdisjoint(each.tags)):
         normalised = {label_or_text(each) for each in entity.tags}
         for tag in normalised - entity.tags:
             name = f"tag:{tag}"

@@ -88,7 +88,7 @@ class _TargetBuilder:
         # Bitmaps of the entities that are treated specially as sources.
         self._own_devices = access.where(lambda entity: entity.kind is Kind.DEVICE and entity.is_protected_by(own))
         self._masqueraded_by_others = access.where(lambda entity: entity.is_masqueraded) & ~self._own_devices
-        self._hosts = access.where(lambda entity: entity.kind in (Kind.MEMBER, Kind.DEVICE))
+        self._hosts = access.of_kind(Kind.MEMBER, Kind.DEVICE)
         self._devices_outside = access.where(lambda entity: entity.kind is Kind.DEVICE and self._is_outside(entity))
 
         # Many targets have the same sources.

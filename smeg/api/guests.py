@@ -12,7 +12,7 @@ from smeg.client.guests import check_newcomer
 from smeg.client.owners import NamingLine, RuleLine, access_of, rules_naming
 from smeg.commands.declaration import Http
 from smeg.commands.invitations import Destinations, NewcomerOptions, Tags
-from smeg.commands.rules import RULES, RulesChange
+from smeg.commands.rules import RULES, RULES_BRIEF, RulesChange
 from smeg.commands.values import Constraints, InMesh, NodeName, ProblemRow
 
 router = APIRouter()
@@ -54,7 +54,7 @@ def check_guest(daemon: Daemon, arguments: GuestRequest) -> GuestPlan:
     request = NewcomerOptions(mesh=arguments["mesh"], owner=arguments["owner"], reach=arguments["reach"])
     request["tags"] = arguments.get("tags", [])
     warnings = check_newcomer(daemon.ask, request)["warnings"]
-    rules = daemon.ask(RULES({"mesh": arguments["mesh"]}))
+    rules = daemon.ask(RULES_BRIEF({"mesh": arguments["mesh"]}))
     text = rules["text"] or ""
     return GuestPlan(warnings=warnings, text=text, version=rules["version"], wide_lines=[], losses=[], bridged=[])
 

@@ -17,7 +17,7 @@ from smeg.api.responses import json_response
 from smeg.api.schemas import Body, response_model
 from smeg.api.sign_ins import LINK_SECONDS, SignIn
 from smeg.commands.members import MEMBERS, MemberList
-from smeg.commands.rules import ALLOWED, RULES
+from smeg.commands.rules import ALLOWED, RULES_BRIEF
 from smeg.commands.web import EndedSignIns, NewSignIn, RemovedSignIns, SignInRow, WebLink, WebState
 from smeg.errors import LocalError
 
@@ -62,7 +62,7 @@ async def create_web_link(daemon: DaemonParam, access: AccessParam, mesh: MeshIn
 def _blocked_machines(daemon: Daemon, members: MemberList, address: str, port: int) -> tuple[list[str], int]:
     """The names of the machines that the access rules block from the port, and how many were not checked."""
     mesh = members["mesh"]["id"]
-    if daemon.ask(RULES({"mesh": mesh}))["text"] is None:
+    if daemon.ask(RULES_BRIEF({"mesh": mesh}))["text"] is None:
         return [], 0
     devices = members["statics"]  # The released name for devices.
     others = [(row["name"], row["address"]) for row in devices if not row["disabled"]]

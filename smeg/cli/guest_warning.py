@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
-from smeg.commands.rules import RULES
+from smeg.commands.rules import RULES_BRIEF
 from smeg.model.settings.owners import GUEST
 
 
@@ -14,6 +14,6 @@ def warn_of_tunnels_lost_to_guest(settings: CliSettings, mesh: str, tags: Collec
     """Name the members that lose their tunnels when a machine with these tags is in the mesh."""
     if GUEST not in tags:
         return
-    for row in settings.ask(RULES({"mesh": mesh}))["members"]:
-        if row["needs_nftables"] and row["has_tunnels"]:
+    for row in settings.ask(RULES_BRIEF({"mesh": mesh}))["without_nftables"]:
+        if row["has_tunnels"]:
             report("warning", f"{row['name']} will have no tunnels while the mesh has a guest: {row['problem']}")

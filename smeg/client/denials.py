@@ -6,7 +6,7 @@ from smeg.client.granting import hint_with_admins
 from smeg.client.polling import poll_for
 from smeg.commands.declaration import Ask
 from smeg.commands.routes import Trace
-from smeg.commands.rules import ALLOWED, RULES, Allowed
+from smeg.commands.rules import ALLOWED, RULES_BRIEF, Allowed
 from smeg.errors import Problem, SmegError, suppress_codes
 
 _NO_VERDICT_CODES = ("unknown-node", "ambiguous-node", "documents-lost")
@@ -52,7 +52,7 @@ def denial_of_internet(ask: Ask, mesh: str, name: str, address: str) -> Problem 
     """The problem if the access rules leave a new device without internet, or this node cannot tell."""
     check = f"check with `smeg-cli why {name} internet`"
     try:
-        has_rules = ask(RULES({"mesh": mesh}))["text"] is not None
+        has_rules = ask(RULES_BRIEF({"mesh": mesh}))["text"] is not None
         verdict = _internet_verdict(ask, address) if has_rules else None
     except SmegError as error:  # No reason to withhold the file.
         message = f"cannot tell whether the access rules allow {name} the internet: {error.problem.message}"

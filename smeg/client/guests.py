@@ -9,7 +9,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.devices import GUEST_ROUTES, LIST_DEVICES, DeviceOptions, GuestRoutes
 from smeg.commands.invitations import CHECK_NEWCOMER, CheckedNewcomer, NewcomerOptions
 from smeg.commands.owners import GRANT_REACH
-from smeg.commands.rules import RULES
+from smeg.commands.rules import RULES_BRIEF
 from smeg.errors import LocalError
 from smeg.model.settings.owners import GUEST, owner_tag, owners_of
 
@@ -26,8 +26,8 @@ def check_newcomer(ask: Ask, request: NewcomerOptions) -> CheckedNewcomer:
 
 def _check_keeps_tunnels(ask: Ask, mesh: str) -> None:
     """A member without nftables gives up its tunnels while the mesh has a guest."""
-    online = (row for row in ask(RULES({"mesh": mesh}))["members"] if row["alive"])
-    if unable := [row for row in online if row["needs_nftables"] and row["has_tunnels"]]:
+    online = (row for row in ask(RULES_BRIEF({"mesh": mesh}))["without_nftables"] if row["alive"])
+    if unable := [row for row in online if row["has_tunnels"]]:
         reasons = "; ".join(f"{row['name']}: {row['problem']}" for row in unable)
         message = f"nothing was changed, because a guest would cost these members their tunnels: {reasons}"
         raise LocalError("rules-not-enforced", message, "see `smeg-cli rules status`")

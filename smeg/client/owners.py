@@ -19,7 +19,7 @@ from smeg.commands.owners import (
     OwnedRole,
     OwnedToken,
 )
-from smeg.commands.rules import RULES
+from smeg.commands.rules import RULES_BRIEF
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.model.settings.owners import GUEST, SIGNED_IN, WHO_IS_WHO, Owner, is_called
@@ -100,7 +100,7 @@ def rules_naming(ask: Ask, mesh: str, access: OwnerAccess) -> list[NamingLine]:
     held: list[OwnedMachine | OwnedToken | OwnedRole | OwnedReach] = [*access.machines, *access.tokens]
     held += [*access.admin_roles, *filter(None, [access.reach])]
     names = {f"tag:{access.id}", *(f"user:{each['owner']}" for each in held)}
-    text = ask(RULES({"mesh": mesh}))["text"]
+    text = ask(RULES_BRIEF({"mesh": mesh}))["text"]
     found = mentions(text, names) if text else []
     return [{"line": each.line, "text": each.text, "advice": each.advice} for each in found]
 

@@ -84,6 +84,18 @@ RULES = Command(
 )  # fmt: skip
 
 
+class RulesBrief(TypedDict):
+    version: int
+    text: str | None
+    without_nftables: list[EnforcingMember]
+
+
+RULES_BRIEF = Command(
+    "rules-brief", InMesh, RulesBrief, "The access rules (ACL) of a mesh, without a row for each member.",
+    actor="control", access="viewers", requires=("members",),
+)  # fmt: skip
+
+
 class RulesLoaded(TypedDict):
     highest: int
     """The highest version that an admin has signed, as far as this node knows."""

@@ -127,7 +127,7 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
         tables = {
             State.LAPSED: self.members.orphaned,
             State.FORGOTTEN: self.members.forgotten,
-            State.HIDDEN: self.members.with_hidden,
+            State.HIDDEN: self.members.all_members or {},
             State.EXPIRED: self.members.past_end,
             State.QUARANTINED: self.members.quarantined,
             State.PRESENT: self.members.members,
@@ -157,24 +157,27 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
 
     def owners_of_role(self, node: NodeKey) -> list[Owner]:
         """The people who may have this admin's key."""
-        memberships = (each for each in self.authority.credentials.values() if each.node == node)
+        memberships = self._credentials.get(node, ())
         return self._named(role_owners(self.admin_roles[node], memberships, self.facts.settings.merged_states))
 
     def memberships(self, node: NodeKey) -> list[CertifiedNode]:
         """The node's certificates that no eviction has revoked, the latest last."""
-        return self._memberships.get(node, [])
+        evictions = self._evictions.get(node, ())
+        valid = (each for each in self._credentials.get(node, ()) if not any(one.revokes(each) for one in evictions))
+        return sorted(valid, key=lambda each: (each.serial, each.credential))
 
     @cached_property
-    def _memberships(self) -> Mapping[NodeKey, list[CertifiedNode]]:
-        evictions: defaultdict[NodeKey, list[NodeEviction]] = defaultdict(list)
-        for document in self.facts.settings.documents.values():
-            if isinstance(document, NodeEviction):
-                evictions[document.subject].append(document)
-
+    def _credentials(self) -> Mapping[NodeKey, list[CertifiedNode]]:
         found: defaultdict[NodeKey, list[CertifiedNode]] = defaultdict(list)
-        for certified in sorted(self.authority.credentials.values(), key=lambda each: (each.serial, each.credential)):
-            if not any(eviction.revokes(certified) for eviction in evictions.get(certified.node, ())):
-                found[certified.node].append(certified)
+        for certified in self.authority.credentials.values():
+            found[certified.node].append(certified)
+        return found
+
+    @cached_property
+    def _evictions(self) -> Mapping[NodeKey, list[NodeEviction]]:
+        found: defaultdict[NodeKey, list[NodeEviction]] = defaultdict(list)
+        for eviction in self.facts.settings.documents_of(NodeEviction):
+            found[eviction.subject].append(eviction)
         return found
 
     @cached_property
@@ -202,7 +205,7 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
             for device in device_list.still_valid(published, facts.wall):
                 yield State.UNSERVED, peer, device
 
-        for peer, device in tags.tagged_devices(facts.settings.merged_states):
+        for peer, device in tags.tagged_devices(facts.settings.states_with_prefix(tags.DEVICE_PREFIX)):
             entry = self.nodes.get(peer)
             has_left = entry is not None and entry.state is State.LEFT
             state = State.UNSERVED if has_left else State.REMOVED
@@ -232,7 +235,7 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
 
     def tags_of(self, entry: Entry) -> frozenset[str]:
         if isinstance(entry, NodeEntry):
-            return self.facts.settings.tags_of(entry.member)
+            return self.facts.tags_of(entry.member)
         return tags.tags_of_device(entry.peer, entry.device, self.facts.settings.merged_states)
 
     def restriction_of(self, entry: Entry) -> Restriction:
@@ -243,7 +246,7 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
     def owners(self, wall: int) -> set[Owner]:
         tag_sets = [self.tags_of(machine) for machine in self.machines]
         tag_sets += [token.tags for token in self.open_tokens(wall)]
-        return {owner for tag_set in tag_sets for owner in self.owners_in(tag_set)}
+        return {owner for tag_set in set(tag_sets) for owner in self.owners_in(tag_set)}
 
     def owners_in(self, tags: Collection[str]) -> list[Owner]:
         return self._named(owners_of(tags))
@@ -266,8 +269,10 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
                     found[owner.id] = owner
         return found
 
-    def node_candidates(self) -> Iterator[Candidate[NodeKey]]:
-        return (Candidate(key, each.id, names_of(each.member), each.state.rank) for key, each in self.nodes.items())
+    def node_candidates(self, keys: Iterable[NodeKey]) -> Iterator[Candidate[NodeKey]]:
+        for key in keys:
+            entry = self.nodes[key]
+            yield Candidate(key, entry.id, names_of(entry.member), entry.state.rank)
 
     def device_candidates(self) -> Iterator[Candidate[IPv6Address]]:
         """A device is called NAME, NAME.PEER, or by its address. A removed one has only its address."""

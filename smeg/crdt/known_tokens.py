@@ -64,30 +64,25 @@ def use_counts(authority: m.AuthorityChanged) -> dict[bytes, int]:
     admissions = {(each.joined_with, each.node) for each in credentials}
     users = Counter(invite for invite, _ in admissions)
     # The credentials of ephemeral members are garbage-collected, and only tallies keep their count.
-    tallied_uses = uses_by_invite(credentials, authority.tallies)
+    ephemeral = {key for key, issuer in authority.issuers.items() if issuer.grant.ephemeral}
+    tallied_uses = uses_by_invite((each for each in credentials if each.joined_with in ephemeral), authority.tallies)
 
-    counts: dict[bytes, int] = {}
-    for key, issuer in authority.issuers.items():
-        counts[key] = tallied_uses[key[:INVITE_PREFIX_BYTES]] if issuer.grant.ephemeral else users[key]
-    return counts
+    counts = {key: users[key] for key in authority.issuers}
+    return counts | {key: tallied_uses[key[:INVITE_PREFIX_BYTES]] for key in ephemeral}
 
 
 def known_tokens(authority: m.AuthorityChanged, settings: SettingsInForce) -> dict[bytes, KnownToken]:
     """All known tokens, by the hash of their invitation."""
     found = _from_invitations(authority, settings)
 
-    for document in settings.documents.values():
-        if not isinstance(document, SettingPart):
-            continue
-        invite = _invite_in(document.setting)
+    for part in (*settings.parts_with_prefix(tags.INVITATION_PREFIX), *settings.parts_with_prefix(restrictions.PREFIX)):
+        invite = _invite_in(part.setting)
         if invite and invite not in found:
-            found[invite] = _from_settings(invite, document, authority, settings)
+            found[invite] = _from_settings(invite, part, authority, settings)
 
-    for document in settings.documents.values():
-        if not isinstance(document, Revocation):
-            continue
-        token = found.get(document.invite)
-        if token is not None and _cancels(document, token):
+    for revocation in settings.documents_of(Revocation):
+        token = found.get(revocation.invite)
+        if token is not None and _cancels(revocation, token):
             found[token.hash] = replace(token, is_cancelled=True)
     return found
 

@@ -19,6 +19,7 @@ from typing import cast
 from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
 from smeg.model.addressing.host_numbers import HostNumbers
 from smeg.model.devices import device_list, evictions
 from smeg.model.devices.device_list import Listing
@@ -38,20 +39,13 @@ from smeg.model.routes.site_order import RouterRanks, first_sites, router_ranks
 from smeg.model.routes.sites import Sites
 from smeg.model.service_permissions import ServicePermissions
 from smeg.model.settings.dns_records import RecordTarget, SubnetHost
-from smeg.model.settings.guest_members import GuestMembers
+from smeg.model.settings.member_tags import MemberTags
 from smeg.model.settings.merged_state import NO_CLOCK
 from smeg.model.settings.owners import GUEST
 from smeg.model.settings.settings_in_force import SettingsInForce
-from smeg.model.settings.tags import awaits_guest_tag, tags_of_device
+from smeg.model.settings.tags import NONE, awaits_guest_tag, tags_of_device, tags_of_membership
+from smeg.util.latest_results import LatestResults
 from smeg.util.replacing import replace
-
-
-class _SharedCache(Struct):
-    """A cache that successive `MeshFacts` share. The result of each field's `after` does not depend on its starting
-    point, so races between threads are harmless."""
-
-    numbers: HostNumbers = field(default_factory=HostNumbers)
-    guests: GuestMembers = field(default_factory=GuestMembers)
 
 
 class MeshFacts(Struct, frozen=True, eq=False, dict=True):
@@ -64,7 +58,8 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     """Includes the annexes of former members."""
     wall: int
     """The time by which expiries are judged, in seconds since 1970."""
-    _cache: _SharedCache = field(default_factory=_SharedCache)
+    latest: LatestResults = field(default_factory=LatestResults)
+    """Shared with all successors, for the properties that are computed incrementally."""
     removed_admins: evictions.RemovedAdmins = ()
     awaits_guest: bool = False
     """Whether a guest may appear at any moment, as with an open invitation. Only set while there are no `guests`."""
@@ -101,9 +96,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def numbers(self) -> HostNumbers:
         """The host numbers (offsets in `network`) that nodes have published. Those in `kept` have lost no conflict."""
-        numbers = self._cache.numbers.after(self.members, self.annexes)
-        self._cache.numbers = numbers
-        return numbers
+        return self.latest.advance(HostNumbers, lambda earlier: earlier.after(self.members, self.annexes))
 
     @property
     def shown_host_numbers(self) -> Mapping[NodeKey, int]:
@@ -205,11 +198,19 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         return device_list.by_address(self.mesh, self.listings, self.members, self.annexes)
 
     @cached_property
+    def member_tags(self) -> MemberTags:
+        return self.latest.advance(MemberTags, lambda earlier: earlier.after(self.members, self.settings.merged_states))
+
+    def tags_of(self, member: Member) -> frozenset[str]:
+        """The tags of any node, also of one that is absent from `members`."""
+        if self.members.table.get(member.key) is member:
+            return self.member_tags.by_member.table.get(member.key, NONE)
+        return tags_of_membership(member.certified, self.settings.merged_states)
+
+    @property
     def guest_members(self) -> Mapping[NodeKey, IPv6Address]:
         """The members with the tag `guest`, and their overlay addresses."""
-        guests = self._cache.guests.after(self.members, self.settings)
-        self._cache.guests = guests
-        return guests.addresses
+        return self.member_tags.guests
 
     @cached_property
     def announced_guests(self) -> frozenset[IPv6Address]:

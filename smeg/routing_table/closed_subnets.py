@@ -13,7 +13,7 @@ from msgspec import Struct
 from smeg.acl.access import Access, indexes
 from smeg.acl.crossings import named_prefixes
 from smeg.acl.effective_rules import EffectiveRules, bridged_prefixes, effective_rules
-from smeg.acl.entities import Entity, Kind, KnownEntities, Network, contains
+from smeg.acl.entities import Entity, Kind, Network, contains, member_entities, other_entities
 from smeg.acl.guests import NON_GUESTS
 from smeg.acl.parser import ALL
 from smeg.documents.certificates import Role
@@ -35,9 +35,8 @@ class _GuestAccess(Struct, frozen=True):
 class ClosedSubnets:
     """The closed subnets of the node `own` in one mesh. There are none unless it is a guest."""
 
-    def __init__(self, mesh: str, own: NodeKey) -> None:
+    def __init__(self, own: NodeKey) -> None:
         self._own = own
-        self._entities = KnownEntities(mesh)
         self._inputs: tuple[EffectiveRules, Sequence[Entity]] | None = None
         self._access: _GuestAccess | None = None
         self._bridged: Sequence[Network] = ()
@@ -48,8 +47,8 @@ class ClosedSubnets:
             self._inputs = self._access = None
             return
 
-        others = self._entities.others
-        members = self._entities.of_members
+        others = other_entities(facts)
+        members = member_entities(facts)
         routers = sorted({key for entity in others for key in entity.via if key in members})
         entities = members[self._own], *(members[key] for key in routers), *others
         rules = effective_rules(facts)
@@ -60,9 +59,8 @@ class ClosedSubnets:
 
     def _forwards(self, facts: MeshFacts) -> bool:
         """Whether this node serves a device, a subnet or the internet, or may be a relay that decrypts."""
-        self._entities.update(facts)
         may_decrypt = facts.members[self._own].role is Role.PEER and bool(facts.members.decrypting_relays)
-        return may_decrypt or any(entity.is_protected_by(self._own) for entity in self._entities.others)
+        return may_decrypt or any(entity.is_protected_by(self._own) for entity in other_entities(facts))
 
     def includes(self, subnet: Network) -> bool:
         access = self._access

@@ -59,7 +59,7 @@ class RoutedMesh:
         self._own = own
         self.facts = MeshFacts.without_documents(mesh)
         self.received = ReceivedAdvertisements(mesh, own, verifier)
-        self.closed = ClosedSubnets(mesh, own)
+        self.closed = ClosedSubnets(own)
         self.received.is_closed = self.closed.includes
         self.unusable = UnusableNextHops(mesh)
         self._lingering = LingeringOffers()

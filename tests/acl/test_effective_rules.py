@@ -7,7 +7,6 @@ from random import Random
 
 import pytest
 
-from actors.control.reports.access.connection_check import ConnectionCheck
 from smeg.acl.differences import differences
 from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Kind
@@ -19,6 +18,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.model.settings.reaches import ReachItem
 from smeg.util.replacing import replace
 from tests.acl.entities import ADA, ENTITIES, EXIT, MESH, PHONE, SHARED, WEB, key, member
+from tests.acl.questions import connection_check
 from tests.acl.random_meshes import (
     HOME,
     MESHES,
@@ -49,7 +49,7 @@ def effective(text, *reach, entities=ALL):
 
 
 def why(rules, source, destination, port="", entities=ALL):
-    return ConnectionCheck(rules, entities, HOME, MESHES).answer(source, destination, port)
+    return connection_check(rules, entities, HOME, MESHES).answer(source, destination, port)
 
 
 @pytest.mark.parametrize(
@@ -183,7 +183,7 @@ def test_the_tables_the_userspace_filter_and_why_agree_and_a_reach_changes_nothi
     rules = replace(without_reaches, reaches={owner: random_reach(random, entities) for owner in (OWNER, "user--tom")})
     kernels = Kernels(rules, entities)
     kernels_without_reaches = Kernels(without_reaches, entities)
-    question = ConnectionCheck(rules, entities, HOME, MESHES)
+    question = connection_check(rules, entities, HOME, MESHES)
     access = rules.access(entities)
     guest_members = {each.via for each in entities if each.kind is Kind.MEMBER and "guest" in each.tags}
 

@@ -10,12 +10,12 @@ from random import Random
 
 import pytest
 
-from actors.control.reports.access.connection_check import ConnectionCheck
 from smeg.acl.differences import Change
 from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Entity, Kind
 from smeg.acl.services import read_service
 from smeg.errors import LocalError
+from tests.acl.questions import connection_check
 from tests.acl.random_meshes import (
     HOME,
     MESHES,
@@ -89,7 +89,7 @@ def test_free_addresses_of_the_mesh_are_no_part_of_a_wide_network() -> None:
     found = checked([{"from": "10.77.0.0/24"}], entities=ENTITIES)
     assert any("10.77.0.0/24: no member shares" in message for _, message in found.warnings)
     with pytest.raises(LocalError, match="neither in home nor shared"):
-        ConnectionCheck(EffectiveRules(found.signed), ENTITIES, HOME, MESHES).answer("10.77.0.99", "web", "")
+        connection_check(EffectiveRules(found.signed), ENTITIES, HOME, MESHES).answer("10.77.0.99", "web", "")
 
 
 def test_a_test_about_a_wide_network_is_not_about_the_sites_that_are_mapped_into_it() -> None:

@@ -2,39 +2,67 @@
 
 from __future__ import annotations
 
-from smeg.acl.entities import KnownEntities, known_entities
+from hypothesis import given
+from hypothesis import strategies as st
+
+from smeg.acl.entities import known_entities, member_entities
 from smeg.documents.signed_settings import seal_setting
+from smeg.model.settings.merged_state import merge_settings
 from smeg.model.settings.tag_merging import write_tags
-from smeg.model.settings.tags import member_setting_name
+from smeg.model.settings.tags import invitation_setting_name, member_setting_name, merged_tags
 from smeg.util.replacing import replace
 from tests.helpers.builders import VERIFIER, WALL, MadeMesh, NodeStore
 from tests.helpers.mesh_facts import facts_of
 
 MESH = MadeMesh("retagging")
 FOUNDER = MESH.founder("one")
+INVITE = MESH.invite("team", uses=2)
+INVITED = [MESH.joined(name, INVITE, FOUNDER) for name in ("two", "three")]
 STORE = NodeStore(MESH.id)
-STORE.take(FOUNDER.documents())
+STORE.take([document for node in (FOUNDER, *INVITED) for document in node.documents()])
+INVITE_HASH = STORE.members[INVITED[0].key].certified.joined_with
 UNTAGGED = facts_of(MESH.id, STORE.members)
 
 
-def with_tags(*tags: str):
-    value = write_tags(tags, STORE.members[FOUNDER.key].certified.joined_with)
-    (signed,) = seal_setting(MESH.id, member_setting_name(FOUNDER.key), 1, value, MESH.admin, MESH.admin_seed, WALL)
-    settings = facts_of(MESH.id, STORE.members, admin_documents=[VERIFIER.read(signed.raw)]).settings
-    return replace(UNTAGGED, settings=settings)
+def signed_tags(node, tags, version=1):
+    """`node` is None for the tags of the invitation."""
+    name = invitation_setting_name(INVITE_HASH) if node is None else member_setting_name(node.key)
+    value = write_tags(tags, None if node is None else STORE.members[node.key].certified.joined_with)
+    (signed,) = seal_setting(MESH.id, name, version, value, MESH.admin, MESH.admin_seed, WALL + version)
+    return VERIFIER.read(signed.raw)
 
 
-def test_an_entity_follows_each_change_of_its_tags() -> None:
-    known = KnownEntities(MESH.id)
-    for facts, tags in ((UNTAGGED, set()), (with_tags("a"), {"a"}), (with_tags("b"), {"b"}), (UNTAGGED, set())):
-        known.update(facts)
-        assert known.of_members[FOUNDER.key].tags == tags
+DOCUMENTS = [
+    signed_tags(node, tags, version)
+    for node in (None, FOUNDER, *INVITED)
+    for version, tags in enumerate((["a"], ["guest"], []), 1)
+]
 
 
-def test_the_tags_of_a_member_are_looked_up_once_for_each_state_of_the_settings() -> None:
-    settings, member = with_tags("web").settings, STORE.members[FOUNDER.key]
-    assert settings.tags_of(member) is settings.tags_of(member)
+def successor(facts, documents, members=STORE.members):
+    settings = replace(facts.settings, documents={each.node: each for each in documents})
+    return replace(facts, settings=settings, members=members)
 
 
-def test_the_addresses_of_a_member_outlast_a_change_of_tags() -> None:
-    assert known_entities(with_tags("web"))[0].real_prefix is known_entities(UNTAGGED)[0].real_prefix
+STATES = st.tuples(st.lists(st.sampled_from(DOCUMENTS), max_size=4), st.sets(st.sampled_from([1, 2]), max_size=1))
+
+
+@given(st.lists(STATES, min_size=8, max_size=8))
+def test_entities_and_guests_do_not_depend_on_earlier_states(states) -> None:
+    facts = facts_of(MESH.id, STORE.members)
+    for documents, absent in states:
+        members = STORE.members.change({INVITED[number - 1].key: None for number in absent})
+        facts = successor(facts, documents, members)
+        fresh = facts_of(MESH.id, members, admin_documents=documents)
+        states = merge_settings(fresh.settings.documents.values())
+        expected = [merged_tags(member, states).tags for member in members.values()]
+        assert [entity.tags for entity in known_entities(facts)[:-1]] == expected
+        assert known_entities(facts) == known_entities(fresh)
+        assert facts.guests == fresh.guests
+        assert list(facts.settings.states_with_prefix("tags:")) == sorted(states)
+
+
+def test_only_the_retagged_member_gets_a_new_entity() -> None:
+    before = member_entities(UNTAGGED)
+    after = member_entities(successor(UNTAGGED, [signed_tags(FOUNDER, ["web"])]))
+    assert [key for key in before if after[key] is not before[key]] == [FOUNDER.key]

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from smeg.acl.effective_rules import signed_access
 from smeg.acl.entities import known_entities
 from smeg.acl.parser import read
 from smeg.documents.signed_settings import seal_setting
-from smeg.model.settings.merged_state import merge_settings
 from smeg.model.settings.tag_merging import write_tags
 from smeg.model.settings.tags import member_setting_name, merged_tags
 from smeg.util.replacing import replace
@@ -22,17 +22,14 @@ VALUE = write_tags(["web"], MEMBER.certified.joined_with)
 TAGS = VERIFIER.read(SIGNED.raw)
 
 
-def test_the_tags_of_a_member_are_parsed_once() -> None:
-    first, second = (merged_tags(MEMBER, merge_settings([TAGS])) for _ in range(2))
-    assert first.tags == {"web"}
-    assert first is second
-
-
-def test_the_settings_of_three_times_the_design_size_are_merged_once() -> None:
-    documents = [replace(TAGS, setting=f"tags:{number}", document=_numbered(number)) for number in range(9000)]
-    first, second = (merge_settings(documents) for _ in range(2))
-    assert len(first) == len(documents)
-    assert all(first[name] is second[name] for name in first)
+def test_a_change_of_one_setting_merges_no_other_again() -> None:
+    documents = [replace(TAGS, setting=f"tags:{n}", node=b"%d" % n, document=_numbered(n)) for n in range(100)]
+    before = facts_of(MESH.id, STORE.members, admin_documents=documents).settings
+    unchanged = dict(before.merged_states)
+    after = replace(before, documents={**before.documents, TAGS.node: TAGS})
+    assert merged_tags(MEMBER, after.merged_states).tags == {"web"}
+    assert len(unchanged) == 100
+    assert all(after.merged_states[name] is state for name, state in unchanged.items())
 
 
 def _numbered(number: int):
@@ -45,6 +42,11 @@ def test_the_entities_are_listed_once_for_each_state_of_the_mesh() -> None:
 
     tagged = replace(untagged, settings=facts_of(MESH.id, STORE.members, admin_documents=[TAGS]).settings)
     assert known_entities(tagged)[0].tags == {"web"}
+
+
+def test_the_rules_are_resolved_once_for_each_state_of_the_mesh() -> None:
+    facts = facts_of(MESH.id, STORE.members)
+    assert signed_access(facts) is signed_access(facts)
 
 
 def test_a_text_is_parsed_once() -> None:

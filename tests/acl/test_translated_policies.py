@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from itertools import permutations
 
-from actors.control.reports.access.connection_check import ConnectionCheck
 from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.signed_rules import check
 from tests.acl.entities import EXIT, member
+from tests.acl.questions import connection_check
 from tests.acl.random_meshes import HOME, MESHES
 from tests.helpers.pasting import blocks
 
@@ -20,7 +20,7 @@ def allowed(heading: str, tags: dict[str, list[str]]) -> dict[tuple[str, str], s
     entities = [*(member(name, number, *tags[name]) for number, name in enumerate(tags, 1)), EXIT]
     checked = check(blocks(f"{GUIDE}#{heading}", "yaml")[-1], entities, {})
     assert (checked.mistakes, checked.warnings) == ([], [])
-    question = ConnectionCheck(EffectiveRules(checked.signed), entities, HOME, MESHES)
+    question = connection_check(EffectiveRules(checked.signed), entities, HOME, MESHES)
     pairs = [*permutations(tags, 2), *((name, "internet") for name in tags)]
     found = {pair: {port for port in PORTS if question.answer(*pair, port)["allowed"]} for pair in pairs}
     return {pair: ports for pair, ports in found.items() if ports}

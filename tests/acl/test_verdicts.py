@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from actors.control.reports.access.connection_check import ConnectionCheck
 from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Entity, Kind
 from smeg.acl.services import read_service
 from smeg.acl.signed_rules import SignedRules, check
 from smeg.util.replacing import replace
 from tests.acl.entities import BO, ENTITIES, OFFICE, SHARED, key
+from tests.acl.questions import connection_check
 from tests.acl.random_meshes import (
     HOME,
     MESHES,
@@ -35,7 +35,7 @@ from tests.helpers.variations import long_cases
 
 
 def why(signed: SignedRules, source: str, to: str, port: str = "", entities: Sequence[Entity] = ENTITIES) -> Any:
-    return ConnectionCheck(EffectiveRules(signed), entities, HOME, MESHES).answer(source, to, port)
+    return connection_check(EffectiveRules(signed), entities, HOME, MESHES).answer(source, to, port)
 
 
 def spelt(random: Random, machine: Machine) -> str:
@@ -55,7 +55,7 @@ def test_why_and_the_tests_of_a_file_say_what_the_kernels_do(seed: int) -> None:
     asked = [{"from": spelt(random, one), "to": spelt(random, other), "port": port} for one, other, port in packets]
     tested = checked(allow, *({**each, "reach": True} for each in asked[:40]), entities=entities)
     kernels, untested = Kernels(tested.signed, entities), Kernels(checked(allow, entities=entities).signed, entities)
-    question = ConnectionCheck(EffectiveRules(tested.signed), entities, HOME, MESHES)
+    question = connection_check(EffectiveRules(tested.signed), entities, HOME, MESHES)
     tests = []
     for (one, other, port), names in zip(packets, asked, strict=True):
         passes = kernels.pass_on(one, other, *read_service(port))

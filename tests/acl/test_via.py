@@ -6,7 +6,6 @@ from ipaddress import ip_network
 
 import pytest
 
-from actors.control.reports.access.connection_check import ConnectionCheck
 from actors.control.reports.access.logged_connections import LogJudge
 from smeg.acl.differences import differences
 from smeg.acl.editing import with_rule
@@ -23,6 +22,7 @@ from smeg.model.settings.owners import owner_tag
 from smeg.model.settings.reaches import ReachItem
 from smeg.util.replacing import replace
 from tests.acl.entities import MESH, key, member
+from tests.acl.questions import connection_check
 
 ADA, SAM, PEER = member("ada", 1), member("sam", 2, "sales"), member("peer", 3)
 OFFICE, CHEAP, SPARE = member("office", 4), member("cheap", 5, "public"), member("spare", 6, "public")
@@ -150,7 +150,7 @@ def test_a_log_is_judged_by_the_rules_of_its_exit_node(node: str, result: str) -
 
 def test_why_lists_the_exit_nodes_and_knows_that_a_peer_may_refuse_its_device() -> None:
     rules = EffectiveRules(checked(SALES, "{from: peer, to: internet, via: all}").signed)
-    why = ConnectionCheck(rules, ENTITIES, "id", {"id": "work"})
+    why = connection_check(rules, ENTITIES, "id", {"id": "work"})
     assert why.answer("sam", "internet", "")["notes"] == ["allowed exit nodes: cheap, spare"]
     refused = why.answer("phone", "internet", "")
     assert not refused["allowed"]

@@ -11,7 +11,6 @@ from random import Random
 
 import pytest
 
-from actors.control.reports.access.connection_check import ConnectionCheck
 from scenarios.real.hosts import Host
 from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.nft_table import rules_filter
@@ -20,6 +19,7 @@ from smeg.acl.targets import targets
 from smeg.edges.firewalls.nftables import replacement_script
 from smeg.model.host_setup.nft_text import table_body
 from tests.acl.entities import ADA, BO, CY, ENTITIES, MESH, WEB, key
+from tests.acl.questions import connection_check
 from tests.acl.random_meshes import HOME, MESHES, NETWORKS, checked
 from tests.acl.sample_rules import GROUPS, MEANT, SERVICES, allows, signed
 from tests.acl.wide_networks import ENTITIES as WIDE
@@ -155,7 +155,7 @@ def test_the_router_of_a_wide_network_does_what_why_says() -> None:
             access = rules.access(WIDE)
             wanted = targets(access, key("bo"), NETWORKS), 0, "", NETWORKS, senders(access, key("bo"), NETWORKS)
             router.run(LOAD, input=replacement_script("inet", "test", table_body(rules_filter("smeg-test", *wanted))))
-            why = ConnectionCheck(EffectiveRules(rules), WIDE, HOME, MESHES).answer
+            why = connection_check(EffectiveRules(rules), WIDE, HOME, MESHES).answer
             for host, pairs in (
                 (mesh, same_family(IN_MESH, (*ROUTER, *OFFICE))),
                 (office, same_family(OFFICE, ROUTER)),

@@ -207,6 +207,11 @@ def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
     return _known_rules(query, arguments["mesh"]).show()
 
 
+@handles(rules.RULES_BRIEF)
+def _rules_brief(query: Query, arguments: InMesh) -> rules.RulesBrief:
+    return _known_rules(query, arguments["mesh"]).brief()
+
+
 @handles(rules.RULES_LOADED)
 def _rules_loaded(query: Query, arguments: InMesh) -> rules.RulesLoaded:
     problems = query.cache.reported_problems([query.cache.find(arguments["mesh"])])

@@ -13,7 +13,8 @@ Every node then verifies and forwards the documents (`actors/membership/core.py`
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from itertools import chain
 
 from msgspec import Struct
 
@@ -117,7 +118,7 @@ def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[E
     """The evictions to sign: one for each target, and any further ones that these require."""
     evictions: dict[NodeKey, EvictionEffects] = {}
     queue = deque(targets)
-    members = {**directory.with_hidden, **directory.past_end}
+    members = dict(chain(directory.with_hidden.items(), directory.past_end.items()))
     while queue:
         member = queue.popleft()
         if member.key not in evictions:
@@ -214,7 +215,7 @@ class EvictionEffects(Struct, frozen=True):
 
 
 def admitted_by(all_members: Mapping[NodeKey, Member], node: NodeKey) -> list[Member]:
-    return [member for _, member in sorted(all_members.items()) if member.certified.countersigner == node]
+    return list(_by_key(each for each in all_members.values() if each.certified.countersigner == node))
 
 
 def admitted_transitively(all_members: Mapping[NodeKey, Member], node: NodeKey, own: NodeKey) -> list[Member]:
@@ -272,17 +273,17 @@ def _exempt_with_forgotten(effects: EvictionEffects, directory: MemberDirectory)
         listed = set(exempt)  # The invitation stays open, so its users are not listed.
 
     for member in sorted(directory.forgotten.values(), key=lambda each: (-each.certified.serial, each.key)):
-        chain = [each for each in member.certified.with_ancestors() if each.node not in directory.quarantined]
-        if not any(_is_exempt(each, target) for each in chain):
+        ancestry = [each for each in member.certified.with_ancestors() if each.node not in directory.quarantined]
+        if not any(_is_exempt(each, target) for each in ancestry):
             continue
-        needed = {each.node for each in chain if _is_exempt(each, target) or _is_other_invite_user(each, target)}
+        needed = {each.node for each in ancestry if _is_exempt(each, target) or _is_other_invite_user(each, target)}
         if len(listed) + len(needed - listed) <= MAX_LIST_ENTRIES:
             listed |= needed
             exempt |= needed
     return frozenset(exempt)
 
 
-def _by_key(members: list[Member]) -> tuple[Member, ...]:
+def _by_key(members: Iterable[Member]) -> tuple[Member, ...]:
     return tuple(sorted(members, key=lambda member: member.key))
 
 

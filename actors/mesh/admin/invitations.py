@@ -108,7 +108,8 @@ def _other_token_row(context: MeshContext, token: KnownToken) -> commands.OtherT
 def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> list[TokenRow]:
     """The valid tokens among those whose invitations have the hashes in `invites`."""
     selected = (each for hash_, each in context.inventory.tokens.items() if hash_ in invites)
-    return [row for row in _token_rows(context, selected) if row["state"] == "valid"]
+    valid = [token for token in selected if token.state(context.wall()) == "valid"]
+    return _token_rows(context, valid) if valid else []
 
 
 def _token_rows(context: MeshContext, tokens: Iterable[KnownToken]) -> list[TokenRow]:

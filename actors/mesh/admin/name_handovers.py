@@ -15,6 +15,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import Problem
 from smeg.model.membership.access_state import State
+from smeg.model.membership.name_resolution import names_of
 from smeg.model.mesh_facts import MeshFacts
 from smeg.util.notation import first_few
 from smeg.util.replacing import replace
@@ -24,7 +25,7 @@ def name_handovers(directory: MemberDirectory, changes: Mapping[NodeKey, Member 
     """`changes` has the new state of each member, which is None for a removed one."""
     facts = directory.facts
     changes = {key: member for key, member in changes.items() if key in facts.members}
-    if not changes:
+    if not changes or not _has_namesakes(facts):
         return
 
     old = _names(directory, facts)
@@ -40,6 +41,13 @@ def name_handovers(directory: MemberDirectory, changes: Mapping[NodeKey, Member 
             described = first_few(_describe(after, each) for each in heirs)
             hint = "if that is wrong, rename or evict that machine"
             yield Problem("name-moves", f"after this change, {label} resolves to {described}", hint)
+
+
+def _has_namesakes(facts: MeshFacts) -> bool:
+    """Most meshes have none, which is much quicker to see than to index all names."""
+    names = [name for member in facts.members.values() for name in names_of(member)]
+    names += (device.name for _, device in facts.devices.values())
+    return len(set(names)) < len(names)
 
 
 def _names(directory: MemberDirectory, facts: MeshFacts) -> MeshNames:

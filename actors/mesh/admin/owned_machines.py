@@ -75,6 +75,8 @@ def _rows(context: MeshContext, wanted: str | None, with_departed: bool) -> Iter
         if entry.state.is_departed and not with_departed:
             continue
         tags = inventory.tags_of(entry)
+        if wanted is not None and wanted not in tags:
+            continue
         for owner in inventory.owners_in(tags):
             if wanted not in (None, owner.id):
                 continue

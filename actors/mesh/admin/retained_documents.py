@@ -90,7 +90,7 @@ class _Ranker:
             if document.by in self._certificates and signed_at <= self._until:
                 yield self._rank(document), signed_at, document.hash
         # Some setting changes survive only as copies that other admins have re-signed.
-        for part in self._directory.documents(SettingPart):
+        for part in self._directory.facts.settings.parts_with_prefix(""):
             original = part.causal_context.original if part.causal_context is not None else None
             if original is not None and original.by in self._certificates and original.at <= self._until:
                 yield self._rank(part), original.at, original.hash

@@ -22,9 +22,10 @@ from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.devices.device_list import Device
 from smeg.model.host_setup.kernel_routing import Network
+from smeg.model.membership.annex_table import authors
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.advertised_routes import may_advertise
-from smeg.model.routes.advertisement_labels import originated_networks
+from smeg.model.routes.advertisement_labels import is_for_routes, originated_networks
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.model.settings.dns_records import DnsRecord, full_name
@@ -58,7 +59,7 @@ def _subnet_offers(facts: MeshFacts) -> Iterator[tuple[NodeKey, Network]]:
     """Each subnet router with each of its subnets, even one that it withholds now."""
     for router, shares in facts.shares.items():
         yield from ((router, share.network) for share in shares)
-    for router in facts.annexes.keys() & facts.members.keys():
+    for router in filter(facts.members.__contains__, authors(facts.annexes, is_for_routes)):
         grant = facts.members[router].certified.grant
         ipv6 = originated_networks(router, facts.annexes[router])
         yield from ((router, prefix) for prefix in ipv6 if may_advertise(grant, prefix))
@@ -121,7 +122,8 @@ class _StaleReferences:
             new = self._staying.get(name)
             if new is None:
                 continue
-            lost = sorted(without_owner(self._settings.tags_of(old)) - self._settings.tags_of(new))
+            facts = self._directory.facts
+            lost = sorted(without_owner(facts.tags_of(old)) - facts.tags_of(new))
             if lost:
                 command = f"smeg-cli grant {self._mesh} {name} --tag {' --tag '.join(lost)}"
                 message = f"the new {name} lacks tags that the old one had: {', '.join(lost)}"

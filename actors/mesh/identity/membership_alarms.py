@@ -141,7 +141,7 @@ class MembershipAlarms(Behaviour):
 
         access = f"this node's access to {self._name}"
         node = node_id(own.key)[:SHORT_ID_LENGTH]
-        tags = directory.facts.settings.tags_of(own)
+        tags = directory.facts.tags_of(own)
         remedy = "sign_in" if any(tag.startswith(owners.SIGNED_IN) for tag in tags) else None
         if own.key in directory.past_end:
             message = f"{access} expired on {utc_text(ends)}"

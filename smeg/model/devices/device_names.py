@@ -15,7 +15,13 @@ from smeg.documents.keys import NodeKey
 from smeg.model.devices.device_list import Device
 from smeg.model.membership import name_resolution
 from smeg.model.membership.members import Members
-from smeg.model.membership.name_resolution import Candidate, NameResolver, member_candidates, names_of
+from smeg.model.membership.name_resolution import (
+    Candidate,
+    NameResolver,
+    member_candidates,
+    members_resembling,
+    names_of,
+)
 
 Devices = Mapping[IPv6Address, tuple[NodeKey, Device]]
 """Devices by address, each with the key of the peer that serves it."""
@@ -38,7 +44,7 @@ def describe_device(devices: Devices, members: Members, address: IPv6Address) ->
 def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | None:
     """The address of the device that a text names. As in DNS, None if the text may also name a member. Raises
     `LocalError` (`ambiguous-node`)."""
-    candidates: list[Candidate[NodeKey | IPv6Address]] = [*member_candidates(members)]
+    candidates: list[Candidate[NodeKey | IPv6Address]] = [*member_candidates(members_resembling(members, text))]
     candidates += device_candidates(devices, members)
     meanings = NameResolver(candidates).meanings(text)
     addresses = [each for each in meanings if isinstance(each, IPv6Address)]

@@ -21,7 +21,7 @@ from smeg.documents.addresses import mesh_id
 from smeg.documents.annex_readers import reads_json
 from smeg.documents.certificates import AdminCertificate, read_certificate
 from smeg.documents.keys import KEY_BYTES, NodeKey, from_base64, verify
-from smeg.documents.removes import AdminDocument, SettingPart
+from smeg.documents.removes import SettingPart
 from smeg.documents.signing import parse
 from smeg.errors import RemoteError
 from smeg.model.membership.annex_table import Annexes, annexes_with_label
@@ -65,8 +65,8 @@ def name_and_reason(value: bytes) -> tuple[str, str]:
     return name, reason
 
 
-def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
-    keys = (key_in_setting_name(each.setting) for each in admin_documents if isinstance(each, SettingPart))
+def evicted_by_settings(parts: Iterable[SettingPart]) -> frozenset[bytes]:
+    keys = (key_in_setting_name(each.setting) for each in parts)
     return frozenset(filter(None, keys))
 
 

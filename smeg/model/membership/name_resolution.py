@@ -19,7 +19,7 @@ from difflib import get_close_matches
 from typing import Generic, NamedTuple, TypeVar
 
 from smeg.commands.values import MIN_ID_PREFIX, SHORT_ID_LENGTH
-from smeg.documents.addresses import id_prefix_matcher, lowest_key_with_id, node_id
+from smeg.documents.addresses import NODE_ID_LENGTH, id_prefix_matcher, lowest_key_with_id, node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
@@ -111,6 +111,13 @@ def names_of(member: Member) -> tuple[str, ...]:
 
 def member_candidates(members: Mapping[NodeKey, Member], rank: int = 0) -> Iterator[Candidate[NodeKey]]:
     return (Candidate(key, node_id(key), names_of(member), rank) for key, member in members.items())
+
+
+def members_resembling(members: Mapping[NodeKey, Member], text: str) -> dict[NodeKey, Member]:
+    """The members that a text could match. For a single lookup, indexing only these is much faster."""
+    name = canonical(text)
+    has_id = id_prefix_matcher(name[:NODE_ID_LENGTH])
+    return {key: member for key, member in members.items() if name in names_of(member) or has_id(key)}
 
 
 def ambiguous_name_error(text: str, candidates: Sequence[str]) -> LocalError:

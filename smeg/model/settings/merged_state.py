@@ -15,7 +15,7 @@ whether a change was dated in the future or a trial has ended (`actors.mesh.admi
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
-from functools import cached_property, lru_cache
+from functools import cached_property
 from typing import Any, cast
 
 from msgspec import Struct
@@ -27,8 +27,6 @@ from smeg.model.settings.rules_value import summary as value_summary
 from smeg.model.settings.setting_versions import Version, join_vector, read_versions
 from smeg.util.replacing import replace
 
-_MAX_REUSED_BYTES = 1024
-"""The state of a setting is cached between merges only if none of its parts is larger."""
 NamedChange = tuple[str, ChangeId]  # The name of a setting, and one of its changes.
 
 
@@ -206,33 +204,15 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
 
 
 def merge_settings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, MergedState]:
-    """The merged state of each setting in the documents, by name.
-
-    There can be many, because each device has settings of its own. So the states of small, unchanged settings are
-    reused, with their caches."""
+    """The merged state of each setting in the documents, by name."""
     listed = list(documents)
-    removals = tuple(each for each in listed if isinstance(each, AdminChange) and not each.appoints)
-    by_name: dict[str, list[SettingPart]] = {}
-    for each in listed:
-        if isinstance(each, SettingPart):
-            by_name.setdefault(each.setting, []).append(each)
-
-    states: dict[str, MergedState] = {}
-    for parts in by_name.values():
-        is_small = all(len(each.value) <= _MAX_REUSED_BYTES for each in parts)
-        merge = _merge_or_reuse if is_small else _merge
-        states |= merge(tuple(parts), removals, clock)
-    return states
+    removals = admin_removals(listed)
+    return {name: MergedState(name, each, removals, clock) for name, each in complete_versions(listed).items()}
 
 
-def _merge(
-    parts: tuple[SettingPart, ...], removals: tuple[AdminChange, ...], clock: SettingsClock
-) -> dict[str, MergedState]:
-    return {name: MergedState(name, each, removals, clock) for name, each in complete_versions(parts).items()}
-
-
-_merge_or_reuse = lru_cache(maxsize=32768)(_merge)
-"""Each merge goes through all settings, so with more of them than fit, none would be reused."""
+def admin_removals(documents: Iterable[AdminDocument]) -> tuple[AdminChange, ...]:
+    removals = (each for each in documents if isinstance(each, AdminChange) and not each.appoints)
+    return tuple(sorted(removals, key=lambda each: each.node))
 
 
 def merged_state_of(name: str, documents: Iterable[AdminDocument]) -> MergedState:

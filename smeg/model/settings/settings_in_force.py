@@ -1,6 +1,7 @@
 """Merges and parses the mesh-wide settings that admins have signed, lazily and with caching.
 
-The object is reused, with its caches, as long as the admins' documents and the other fields stay the same.
+The object is reused, with its caches, as long as the admins' documents and the other fields stay the same. A successor
+from `replace` merges only the settings that have changed.
 """
 
 from __future__ import annotations
@@ -8,21 +9,29 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import cached_property
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Member
-from smeg.documents.removes import AdminDocument, SettingPart
+from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.documents.restrictions import NO_RESTRICTION, Restriction
 from smeg.model.addressing import ipv4
+from smeg.model.devices import evictions
 from smeg.model.devices.device_list import Device
-from smeg.model.devices.evictions import evicted_by_settings
-from smeg.model.settings import enforced_rules, name_merging, restrictions, service_addresses, split_dns_options, tags
+from smeg.model.settings import (
+    enforced_rules,
+    name_merging,
+    reaches,
+    restrictions,
+    service_addresses,
+    split_dns_options,
+)
 from smeg.model.settings.dns_records import DnsRecords
+from smeg.model.settings.merged_settings import MergedSettings
 from smeg.model.settings.merged_state import ChangeVersion, MergedState, SettingsClock, merge_settings, merged_state_of
-from smeg.model.settings.reaches import ReachItem, reaches_in
+from smeg.model.settings.reaches import ReachItem
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.model.storage.manifest import Loss
+from smeg.util.latest_results import LatestResults
 from smeg.util.replacing import replace
 
 
@@ -34,11 +43,29 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     """Which changes are future-dated, and which are rolled back because no admin has confirmed them in time."""
     loss: Loss | None = None
     """Set while this node lacks documents that its database has lost."""
+    _latest: LatestResults = field(default_factory=LatestResults)
 
     @cached_property
+    def _merged(self) -> MergedSettings:
+        return self._latest.advance(MergedSettings, lambda earlier: earlier.after(self.documents, self.clock))
+
+    @property
     def merged_states(self) -> Mapping[str, MergedState]:
         """The settings that were ever signed, by name."""
-        return merge_settings(self.documents.values(), self.clock)
+        return self._merged.states
+
+    def states_with_prefix(self, prefix: str) -> dict[str, MergedState]:
+        """A part of `merged_states`, found without going through the others, and sorted by name."""
+        states = self._merged.states.table
+        return {name: states[name] for name in self._merged.names_with_prefix(prefix) if name in states}
+
+    def parts_with_prefix(self, prefix: str) -> list[SettingPart]:
+        """The documents of the settings whose names have this prefix, even of incomplete versions."""
+        return self._merged.parts_of(self._merged.names_with_prefix(prefix))
+
+    def documents_of[D: AdminDocument](self, kind: type[D]) -> list[D]:
+        """The documents of any kind but `SettingPart`."""
+        return [each for each in self._merged.other_documents.values() if isinstance(each, kind)]
 
     def merged_state(self, name: str) -> MergedState:
         """The merged state of one setting, even if it was never signed."""
@@ -66,7 +93,8 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def ipv4(self) -> ipv4.MeshNetwork:
         """The mesh's IPv4 network. This merge ignores the local clock: members must not pick different networks."""
-        return ipv4.read_network(self.mesh, merged_state_of(ipv4.SETTING, self.documents.values()).setting)
+        documents = (*self.documents_of(AdminChange), *self.parts_with_prefix(ipv4.SETTING))
+        return ipv4.read_network(self.mesh, merged_state_of(ipv4.SETTING, documents).setting)
 
     @cached_property
     def merged_names(self) -> name_merging.MergedNames:
@@ -91,37 +119,17 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def evicted_devices(self) -> frozenset[bytes]:
         """The WireGuard keys of the devices that settings evict. `MeshFacts.evicted_devices` has all."""
-        return evicted_by_settings(self.documents.values())
-
-    @cached_property
-    def tag_documents(self) -> frozenset[bytes]:
-        """The hashes of the documents on which tags depend, to detect changes."""
-        return tags.tag_documents(self.documents.values())
-
-    def tags_of(self, member: Member) -> frozenset[str]:
-        certified = member.certified
-        if not self.tag_documents and not certified.joined_as_guest:
-            return tags.NONE
-        membership = certified.node, certified.joined_with, certified.joined_as_guest
-        if membership not in self._tags_by_membership:
-            self._tags_by_membership[membership] = tags.tags_of_membership(certified, self.merged_states)
-        return self._tags_by_membership[membership]
-
-    @cached_property
-    def _tags_by_membership(self) -> dict[tuple[NodeKey, bytes | None, bool], frozenset[str]]:
-        """One command, and the actors after it, go through the tags of all members many times."""
-        return {}
+        return evictions.evicted_by_settings(self.parts_with_prefix(evictions.PREFIX))
 
     @cached_property
     def reaches(self) -> Mapping[str, frozenset[ReachItem]]:
         """By owner id, for the people whose reach is not empty."""
-        return reaches_in(self.merged_states)
+        return reaches.reaches_in(self.states_with_prefix(reaches.PREFIX))
 
     @cached_property
     def device_restrictions(self) -> Mapping[str, Restriction]:
         """By the name of the setting. The roster applies the restrictions of members."""
-        parts = (each for each in self.documents.values() if isinstance(each, SettingPart))
-        states = merge_settings(each for each in parts if each.setting.startswith(restrictions.DEVICE_PREFIX))
+        states = merge_settings(self.parts_with_prefix(restrictions.DEVICE_PREFIX))
         return {name: state.derive(restrictions.merged_restriction) for name, state in states.items()}
 
     def restriction_of_device(self, device: Device) -> Restriction:

@@ -23,7 +23,6 @@ from smeg.documents.addresses import key_text, node_id
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import KEY_BYTES, NodeKey, base32
 from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Member
-from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.errors import LocalError
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device
@@ -35,8 +34,8 @@ from smeg.util.dns_labels import LABEL_RULE, did_you_mean, is_label, label_or_te
 from smeg.util.untrusted_json import parse_json
 
 PREFIX = "tags:"
-_DEVICE_PREFIX = PREFIX + "device:"
-_INVITATION_PREFIX = PREFIX + "invitation:"
+DEVICE_PREFIX = PREFIX + "device:"
+INVITATION_PREFIX = PREFIX + "invitation:"
 MAX_TAGS = 32
 """The limit for one member."""
 NONE: frozenset[str] = frozenset()
@@ -48,16 +47,16 @@ def member_setting_name(node: NodeKey) -> str:
 
 def invitation_setting_name(invite: bytes) -> str:
     """The name of the setting with the tags of the members that join with an invitation. `invite` is its hash."""
-    return _INVITATION_PREFIX + base32(invite)
+    return INVITATION_PREFIX + base32(invite)
 
 
 def is_invitation_setting(setting: str) -> bool:
-    return setting.startswith(_INVITATION_PREFIX)
+    return setting.startswith(INVITATION_PREFIX)
 
 
 def invite_in(setting: str) -> bytes | None:
     """The inverse of `invitation_setting_name`. None for any other name."""
-    found = _decode(setting.removeprefix(_INVITATION_PREFIX)) if is_invitation_setting(setting) else b""
+    found = _decode(setting.removeprefix(INVITATION_PREFIX)) if is_invitation_setting(setting) else b""
     return found if len(found) == KEY_BYTES else None
 
 
@@ -70,11 +69,11 @@ def _decode(text: str) -> bytes:
 
 
 def device_setting_name(peer: NodeKey, device: Device) -> str:
-    return f"{_DEVICE_PREFIX}{key_text(device.wireguard)}:{node_id(peer)}"
+    return f"{DEVICE_PREFIX}{key_text(device.wireguard)}:{node_id(peer)}"
 
 
 def is_device_setting(setting: str) -> bool:
-    return setting.startswith(_DEVICE_PREFIX)
+    return setting.startswith(DEVICE_PREFIX)
 
 
 def device_admission_id(device: Device) -> bytes:
@@ -136,7 +135,7 @@ def tagged_devices(settings: Mapping[str, MergedState]) -> Iterator[tuple[NodeKe
 
 def _tagged_device(state: MergedState) -> tuple[NodeKey, Device] | None:
     with suppress(ValueError):  # A malformed setting gives nobody a tag.
-        key, peer = map(_decode, state.name.removeprefix(_DEVICE_PREFIX).split(":"))
+        key, peer = map(_decode, state.name.removeprefix(DEVICE_PREFIX).split(":"))
         value = msgspec.convert(parse_json(state.setting.value if state.setting else b""), _DeviceValue)
         added = int(_decode(value.entrance))  # The inverse of `device_admission_id`.
         device = Device(value.name or "unnamed", key, NEVER, DeviceDetails(key, added=added))
@@ -147,7 +146,7 @@ def _tagged_device(state: MergedState) -> tuple[NodeKey, Device] | None:
 
 def device_in(setting: str, value: bytes) -> tuple[bytes, str]:
     """The key and the name of the device whose tags these are. Each is empty if it is unknown."""
-    key = _decode(setting.removeprefix(_DEVICE_PREFIX).partition(":")[0]) if is_device_setting(setting) else b""
+    key = _decode(setting.removeprefix(DEVICE_PREFIX).partition(":")[0]) if is_device_setting(setting) else b""
     if not key:
         return b"", ""
     with suppress(ValueError):
@@ -255,26 +254,26 @@ def tags_of_invitation(invite: bytes, settings: Mapping[str, MergedState]) -> fr
     return read_tags(state.setting.value, admission_id=None) or NONE
 
 
-def tag_documents(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
-    """The hashes of the documents on which the tags of members depend."""
-    hashes = set()
-    for document in admin_documents:
-        is_tag_setting = isinstance(document, SettingPart) and document.setting.startswith(PREFIX)
-        if is_tag_setting or isinstance(document, AdminChange):
-            hashes.add(document.hash)
-    return frozenset(hashes)
+def members_concerned(names: Iterable[str], members: Mapping[NodeKey, Member]) -> set[NodeKey]:
+    """The members whose tags may depend on the settings with these names."""
+    of_tags = [name for name in names if name.startswith(PREFIX)]
+    keys = (NodeKey(_decode(name.removeprefix(PREFIX))) for name in of_tags)
+    found = {key for key in keys if key in members}
+    invites = set(filter(None, map(invite_in, of_tags)))
+    if invites:
+        found.update(key for key, member in members.items() if member.certified.joined_with in invites)
+    return found
 
 
 def member_settings(
     members: Mapping[NodeKey, Member], settings: Mapping[str, MergedState]
 ) -> Iterator[tuple[Member, MergedState]]:
     """The members that have a tag setting of their own, each with its merged state."""
-    if not any(name.startswith(PREFIX) for name in settings):
-        return
-    for key, member in members.items():
+    of_members = (name for name in settings if not is_invitation_setting(name))
+    for key in sorted(members_concerned(of_members, members)):
         state = settings.get(member_setting_name(key))
         if state is not None:
-            yield member, state
+            yield members[key], state
 
 
 def overruled(member: Member, state: MergedState) -> frozenset[str]:

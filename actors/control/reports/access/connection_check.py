@@ -6,15 +6,16 @@ entity stands in for a tag or a network that nobody has yet. `Kind.OUTSIDE` is a
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from shlex import quote
 
 from actors.control.reports.access.exit_verdicts import with_exit_nodes
-from smeg.acl.effective_rules import EffectiveRules
+from smeg.acl.access import Access
 from smeg.acl.entities import ID_LENGTH, Entity, Kind, as_network, host_name_resolver
 from smeg.acl.parser import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.acl.rebinding import command_to_rebind
 from smeg.acl.services import EVERYTHING, Service, Services, format_services, intersection, read_service, union
+from smeg.acl.signed_rules import SignedRules
 from smeg.acl.users import with_owner_tags, with_user_names
 from smeg.acl.verdicts import Evaluator, Side, Verdict
 from smeg.commands.rules import AccessVerdict
@@ -36,8 +37,8 @@ class ConnectionCheck:
 
     def __init__(
         self,
-        rules: EffectiveRules,
-        entities: Sequence[Entity],
+        signed: SignedRules,
+        access: Access,
         mesh: str,
         meshes: Mapping[str, str],
         offline: frozenset[NodeKey] = frozenset(),
@@ -50,9 +51,9 @@ class ConnectionCheck:
         self._service_addresses = {each.name: each for each in service_addresses}
         self._annexes = annexes or {}
         self._expired = expired  # Ids of entities.
-        self._signed = rules.signed
+        self._signed = signed
         self._offline = offline
-        self._access = rules.access(entities)  # The rules, with their names resolved to entities.
+        self._access = access  # The rules, with their names resolved to entities.
         self._mesh_name = meshes[mesh]
         self._other_meshes = {each: name for each, name in meshes.items() if each != mesh}
 

@@ -22,7 +22,7 @@ from smeg.acl.absent_hosts import expired_hosts, invited_hosts, with_absent_host
 from smeg.acl.access import Access, indexes
 from smeg.acl.differences import Change, differences, format_names
 from smeg.acl.editing import rules_from
-from smeg.acl.effective_rules import bridged_prefixes, effective_rules, proposed_access
+from smeg.acl.effective_rules import bridged_prefixes, effective_rules, proposed_access, signed_access
 from smeg.acl.entities import Entity, Kind, known_entities
 from smeg.acl.exit_checks import outdated_for_via
 from smeg.acl.guests import NON_GUESTS, unsupported_lockout
@@ -44,6 +44,7 @@ from smeg.commands.rules import (
     CheckedRules,
     EnforcingMember,
     LostRules,
+    RulesBrief,
     RulesChange,
     RulesInForce,
     RulesMistake,
@@ -103,12 +104,12 @@ class RulesReport:
         original = winner.change if winner is not None and winner.change.at else current
         unproven: list[str] = []
         if signed.text is not None:
-            unproven += self._spoofing_warnings(proposed_access(facts, signed, entities))
+            unproven += self._spoofing_warnings(signed_access(facts.at(self._wall)))
         return {
             "mesh": self._view.reference,
-            "version": current.version if current is not None else 0,
+            "version": self._version,
             "highest": self.highest_version,
-            "text": signed.numbered(current.version).as_written if current is not None else None,
+            "text": self._text,
             "signed": original.at if original is not None else None,
             "by": self._signer(original.by) if original is not None else "",
             "trial_until": signed.until or None,  # When unconfirmed rules roll back.
@@ -125,6 +126,20 @@ class RulesReport:
             "void_reach": voided_reaches(facts),
             "ignoring_via": self._members_with_1_9() if signed.uses_via else [],
         }
+
+    def brief(self) -> RulesBrief:
+        annexes = self._view.facts.annexes
+        lacking = (key for key in self._view.table if read_report(annexes.get(key, {})).needs_nftables)
+        rows = [self._enforcement_row(key, rules_of(self._current), fault="") for key in lacking]
+        return {"version": self._version, "text": self._text, "without_nftables": rows}
+
+    @property
+    def _version(self) -> int:
+        return self._current.version if self._current is not None else 0
+
+    @property
+    def _text(self) -> str | None:
+        return rules_of(self._current).numbered(self._version).as_written if self._current is not None else None
 
     @property
     def highest_version(self) -> int:
@@ -332,9 +347,11 @@ class RulesReport:
             raise LocalError("ambiguous-node", f"these are more than {_MAX_PAIRS} connections", "name one machine")
 
         members, expired = self._expired(*sources, *destinations)
+        facts = self._view.facts.at(self._wall)
+        access = proposed_access(facts, signed, (*members, *self._entities)) if members else signed_access(facts)
         check = ConnectionCheck(
-            effective_rules(self._view.facts, signed),
-            (*members, *self._entities),
+            signed,
+            access,
             self._view.id,
             meshes,
             self._view.pruned,

@@ -120,7 +120,7 @@ def member_rows(
         key = member.key
         certified = member.certified
         via, standby = _relays(view, member)
-        tags = sorted(facts.settings.tags_of(member))
+        tags = sorted(facts.tags_of(member))
         ports = published_ports(facts.annexes, key)
         return {
             "node": node_id(key),
@@ -173,8 +173,8 @@ def expired_rows(view: MeshView) -> list[ExpiredMember]:
             "node": node_id(each.key),
             "name": each.record.name,
             "ends": each.restriction.ends or 0,
-            "tags": sorted(view.facts.settings.tags_of(each)),
-            **_owner_field(view.facts.settings.tags_of(each)),
+            "tags": sorted(view.facts.tags_of(each)),
+            **_owner_field(view.facts.tags_of(each)),
         }
         for each in in_order
     ]

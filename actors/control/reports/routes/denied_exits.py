@@ -64,7 +64,7 @@ def _denial(view: MeshView, own: NodeKey, keys: list[NodeKey], alternatives: lis
     if uses_via:
         denied += f" through {first_few(map(view.display_name, keys))}"
 
-    owner = owner_of(facts.settings.tags_of(facts.members[own]))
+    owner = owner_of(facts.tags_of(facts.members[own]))
     if own in facts.guest_members and owner is not None and not uses_via:  # With `via`, a guest needs a rule.
         message = f"this node is a guest in {view.name}, and its reach denies it {denied}"
         reach = "internet:dns" if lacks_only_dns else "internet"

@@ -28,6 +28,7 @@ from smeg.model.membership.name_resolution import (
     canonical,
     describe_member,
     member_candidates,
+    members_resembling,
     names_of,
     unknown_node,
 )
@@ -217,7 +218,7 @@ def find_memberships(views: Views, text: str) -> list[tuple[MeshView, NodeKey]]:
     members = {key: member for view in views.values() for key, member in view.table.items()}
     gone = {key for view in views.values() for key in view.former_members.nodes()} - members.keys()
     former = (Candidate(key, node_id(key), rank=1) for key in gone)  # Members have rank 0, which is preferred.
-    found = NameResolver((*member_candidates(members), *former)).meanings(text)
+    found = NameResolver((*member_candidates(members_resembling(members, text)), *former)).meanings(text)
     matches = [key for key in dict.fromkeys(found) if key in members]
     if not matches:
         raise _unknown_node_error(views, members, text)
