@@ -17,6 +17,8 @@ from tests.mesh.worlds import UntracedWorld
 pytestmark = pytest.mark.slow
 
 QUESTION = {"mesh": "demo", "name": "member-report", "arguments": {"mesh": "demo"}}
+HEARTBEAT_SECONDS = 1
+"""The time of a detection varies by this much, with the moment of the last heartbeat."""
 REPORT = {"problems": [], "notes": [], "exits": [], "path": None}
 
 
@@ -50,6 +52,8 @@ class Fleet(UntracedWorld):
         super().__init__(1, size, routes=RoutePolicy(), **settings)
         self.founder, *_, self.laptop, self.desk = self.hosts
         self.mesh = populate(self, self.hosts, clients=self.hosts[peers:])
+        for host in self.hosts[:peers]:
+            host.add_processor(1.0)  # Otherwise work takes no time, and no question could make a heartbeat wait.
         for number, host in enumerate(self.hosts):
             host.start(role="peer" if number < peers else "client")
         self.run(10)
@@ -73,10 +77,16 @@ class Fleet(UntracedWorld):
         return replies
 
     def detection_time(self, victim):
+        """Seconds from a power cut until all running members know of it."""
         began = self.runtime.time
         victim.lose_power()
-        assert self.run(120, lambda: victim.key in self.founder.mesh_views[self.mesh].silent)
-        return self.runtime.time - began
+        unaware = [host for host in self.hosts if host.console is not None]
+        for _ in range(200):
+            self.run(0.1)
+            unaware = [host for host in unaware if victim.key not in host.mesh_views[self.mesh].silent]
+            if not unaware:
+                return self.runtime.time - began
+        raise AssertionError(f"{len(unaware)} members never learn of the failure")
 
 
 def test_a_client_asks_a_client_once_although_its_peers_send_copies():
@@ -152,29 +162,21 @@ def test_no_question_starves_while_later_ones_are_answered():
 
 
 @pytest.mark.long
-def test_asking_at_the_full_rate_delays_no_failure_detection():
-    """The rate is the same in a mesh of any size."""
-    times = []
-    for rounds in (0, 100):
-        fleet = Fleet(30, peers=5)
-        members = fleet.desk.mesh_views[fleet.mesh].members
-        victim = next(host for host in fleet.hosts[1:] if host.key not in members[fleet.desk.key].record.via)
-        others = [host for host in fleet.hosts[:-1] if victim.key not in (host.key, *members[host.key].record.via)]
-        replies = fleet.ask_all(others * rounds)
-        fleet.run(5)
-        times.append(fleet.detection_time(victim))
-        assert len(replies) >= 50 or not rounds, "ten a second"
-        assert not any(reply.problem for reply in replies)
-        assert fleet.founder.mesh_views[fleet.mesh].silent == {victim.key}
-    idle, asking = times
-    assert asking <= idle + 1
-
-
-@pytest.mark.long
 @pytest.mark.timeout(3600)
-def test_asking_3000_members_takes_under_6_minutes():
-    # Simulating the usual heartbeats of so many would take most of the time. Beyond 300 s, clients would hang up.
-    fleet = Fleet(3000, peers=30, heartbeat_interval=280.0, repair_interval=3600.0, fast_detection=False)
-    replies = fleet.ask_all(fleet.hosts[:-1])
-    assert fleet.run(360, lambda: len(replies) == 2999)
+@pytest.mark.parametrize(("size", "rounds"), [(30, 100), (3000, 1)])
+def test_3000_questions_take_under_6_minutes_and_delay_no_failure_detection(size, rounds):
+    fleet = Fleet(size, peers=10)
+    first, second = victims = fleet.hosts[10:12]
+    idle = fleet.detection_time(first)
+
+    members = [host for host in fleet.hosts[:-1] if host not in victims] * rounds
+    began = fleet.runtime.time
+    replies = fleet.ask_all(members)
+    fleet.run(10)
+    asking = fleet.detection_time(second)
+    assert 100 <= len(replies) < len(members), "the questions ran at their full rate meanwhile"
+    assert asking <= idle + HEARTBEAT_SECONDS
+
+    assert fleet.run(began + 360 - fleet.runtime.time, lambda: len(replies) == len(members))
     assert not any(reply.problem for reply in replies)
+    assert fleet.founder.mesh_views[fleet.mesh].silent == {first.key, second.key}
