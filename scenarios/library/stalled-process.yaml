@@ -1,5 +1,5 @@
 # A virtual machine is moved, a disk hangs, somebody debugs: daemons stand still for ten seconds, the leader too. They
-# are thought dead meanwhile, judge nobody when they wake, and are back at once.
+# count as down meanwhile, judge nobody when they wake, and are back at once.
 about: the leader and some others stand still for a while
 hosts:
   peers: {count: rest}

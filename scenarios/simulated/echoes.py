@@ -45,9 +45,10 @@ class Echoes:
                 self._forward(sender, request)
 
     def _answer(self, answered: Callable[[], None], at: str, request: _Packet) -> None:
-        host = self._hosts[at]
-        # The access rules always allow the daemons' own echoes.
-        is_allowed = host.allows_ping(request.source, request.target) if request.is_traffic else host.answers_pings
+        if request.is_traffic:
+            is_allowed = self._hosts[at].allows_ping(request.source, request.target)
+        else:  # The access rules always allow the daemons' own echoes.
+            is_allowed = at not in self._wireguard.ignoring_pings
         if is_allowed:
             reply = _Packet(request.target, request.source, request.size, request.is_traffic, lambda *_: answered())
             self._forward(at, reply)

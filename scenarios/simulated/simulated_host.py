@@ -13,15 +13,17 @@ from actors.acl.actor import RulesActor
 from actors.node.environment import ActorEnvironment, ActorOnDemand, OptionalActor
 from actors.runtime.address import ActorKind, Addressable
 from actors.runtime.base import Actor
-from scenarios.simulated.fakes import NullDevice, Prober, ProbeResult
+from actors.wireguard_device.underlay import Underlay
+from scenarios.simulated.fakes import Prober, ProbeResult
 from scenarios.simulated.gossip import FutureVersionTransport, SimulatedGossip
+from scenarios.simulated.host_probes import ProbingDevice
 from scenarios.simulated.internet import Internet
 from scenarios.simulated.machine import ADDRESS_DESCRIPTOR, Machine
 from scenarios.simulated.processor import Processor
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.transport import SimulatedTransport
 from scenarios.simulated.tunnels import SimulatedInterface
-from scenarios.simulated.underlay import PORT_DESCRIPTOR, InternetUnderlay, RelayPort
+from scenarios.simulated.underlay import PORT_DESCRIPTOR, RelayPort
 from scenarios.simulated.wireguard import WireGuard
 from smeg import messages as m
 from smeg.acl.in_memory import DryRunRulesTable
@@ -67,6 +69,7 @@ class SimulatedHost(Host):
         name: str,
         observe: Callable[[SimulatedHost, Message], None],
         make_interface: Callable[[str], SimulatedInterface] | None,
+        make_underlay: Callable[[SimulatedHost], Underlay],
     ) -> None:
         """`observe` sees each message to the console first. Without `make_interface`, the daemon computes no WireGuard
         configuration, which dominates the cost with thousands of hosts."""
@@ -74,6 +77,8 @@ class SimulatedHost(Host):
         self.mesh_views: dict[str, MeshReports] = {}
         """By mesh id."""
         self.interfaces: list[SimulatedInterface] = []
+        self.assumed_interfaces: set[str] = set()
+        """Without `make_interface`: the ids of the meshes in which the host would have an interface."""
         self._adoptable: dict[bytes, SimulatedInterface] = {}
         """The interfaces that the next daemon takes over, by public key."""
         self.internet: Internet | None = None
@@ -83,8 +88,6 @@ class SimulatedHost(Host):
         self.has_documents = True
         """Whether the daemon starts with the pre-populated documents of its meshes (`World.know`)."""
         self.is_later_version = False
-        self.answers_pings = True
-        """Whether it answers the echo requests of other daemons."""
         self.processor: Processor | None = None
         """None if the work of its daemon takes no time."""
         self._usual_share = 1.0
@@ -93,10 +96,11 @@ class SimulatedHost(Host):
         self._observe = observe
         self._wireguard: WireGuard | None = None
         self._make_interface = make_interface
+        self._make_underlay = make_underlay
         self._probe_succeeds = True
         self._tables: dict[str, DryRunRulesTable] = {}
         """The fake nftables tables with the access rules, by interface. They outlive the daemon."""
-        self._interface_names: dict[str, str] = {}
+        self.interface_names: dict[str, str] = {}
         """By mesh id."""
         self._paths: dict[str, dict[str, str]] = {}
         """The results of `paths` since the dashboard last changed, by mesh id."""
@@ -107,7 +111,7 @@ class SimulatedHost(Host):
         self._peak_inbox = 0
         """The most messages that waited for one actor of an earlier daemon."""
         if make_interface is None:
-            self._device = NullDevice
+            self._device = ProbingDevice
 
     def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
         checks_uplink = settings["routes"].probed
@@ -115,11 +119,15 @@ class SimulatedHost(Host):
         optional: dict[ActorKind, OptionalActor] = {ActorKind.PROBER: prober}
         if self.has_rules:
             optional[ActorKind.RULES] = OptionalActor(self._rules)
-        environment = replace(super()._environment(settings), document_store=self._document_store, optional=optional)
-        if (wireguard := self._wireguard) is None:
+        environment = replace(
+            super()._environment(settings),
+            underlay=partial(self._make_underlay, self),
+            document_store=self._document_store,
+            optional=optional,
+        )
+        if self._wireguard is None:
             return environment
-        underlay = partial(InternetUnderlay, wireguard.internet.sites[self.name], wireguard)
-        return replace(environment, underlay=underlay, open_relay_port=partial(RelayPort, self._runtime, wireguard))
+        return replace(environment, open_relay_port=partial(RelayPort, self._runtime, self._wireguard))
 
     def attach(self, wireguard: WireGuard) -> None:
         """Connect the host to the simulated WireGuard, and to its internet with NATs and firewalls."""
@@ -163,7 +171,7 @@ class SimulatedHost(Host):
         for mesh, view in self.mesh_views.items():
             if view.address(self.key) != target:
                 continue
-            interface_name = self._interface_names.get(mesh, "")
+            interface_name = self.interface_names.get(mesh, "")
             table = self._tables.get(interface_name)
             if table is not None and not table.allows(IPv6Network(source), ICMP):
                 return False
@@ -227,6 +235,7 @@ class SimulatedHost(Host):
         for interface in self.interfaces:
             interface.up = False
         self.interfaces.clear()
+        self.assumed_interfaces.clear()
         self.mesh_views.clear()
 
     def clone_from(self, other: SimulatedHost) -> None:
@@ -313,6 +322,6 @@ class SimulatedHost(Host):
             case m.RoutesChanged(mesh) if mesh in self.mesh_views:
                 self.mesh_views[mesh].routes = message
             case m.InterfaceReady(mesh, interface):
-                self._interface_names[mesh] = interface
+                self.interface_names[mesh] = interface
             case m.MeshStopped(mesh):
                 self.mesh_views.pop(mesh, None)

@@ -63,6 +63,16 @@ class Tracer:
         if is_accepted and self._send(to, *reversed(addresses)):
             answered()
 
+    def probe_host(self, sender: str, interface: str, to: IPv6Address) -> bool:
+        """Whether a daemon's own ping is answered, in a run without handshakes. The access rules always allow it."""
+        names = self._hosts[sender].interface_names
+        for mesh, state in self.packets.states.get(sender, {}).items():
+            if names.get(mesh) == interface and state.addresses:
+                source = state.addresses[0].ip
+                receiver = self._carry(sender, source, to)
+                return receiver is not None and self._carry(receiver, to, source) == sender
+        return False
+
     def ping_prefix(self, sender: str, prefix: IPv6Network) -> PacketPath:
         source = self._address(sender, [])
         if source is None:
@@ -119,13 +129,18 @@ class Tracer:
     def _send(self, sender: str, source: IPv6Address, target: IPv6Address) -> bool:
         if isinstance(self.tunnels, WireGuard):
             return self._trace(sender, source, target).arrived
+        return self._carry(sender, source, target) is not None
+
+    def _carry(self, sender: str, source: IPv6Address, target: IPv6Address) -> str | None:
+        """Send one packet through tunnels without handshakes. Returns the host at which it arrives."""
+        assert isinstance(self.tunnels, Tunnels)
         walk = self.packets.walk(sender, source, target)
         for (here, there), key in zip(pairwise(walk.hosts), walk.keys, strict=True):
             if not self._network.connects(here, there):
-                return False
+                return None
             if walk.end is not End.DEAD or there != walk.hosts[-1]:
                 self.tunnels.senders[there, key] = here
-        return walk.end is End.ARRIVED
+        return walk.hosts[-1] if walk.end is End.ARRIVED else None
 
     def _trace(self, sender: str, source: IPv6Address, target: IPv6Address) -> PacketPath:
         """Send one packet, and return the hosts that it has passed and how it has ended."""

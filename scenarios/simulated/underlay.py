@@ -156,15 +156,15 @@ class InternetUnderlay(LiteralUnderlay):
         return tuple(Endpoint(address, port) for address in self._site.addresses)
 
     def send_echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
-        """If packets take no time, there is nothing to measure. Then only the pings that test a tunnel are sent, and
-        no reply is reported."""
+        """If packets take no time, there is nothing to measure. Then only the pings that test a host are sent."""
         wireguard = self._wireguard
         if wireguard.send_echo is not None:
             answered = partial(self._record_echo_reply, to, number, wireguard.runtime.time)
             wireguard.send_echo(self._site.name, interface, to, size, answered)
         elif number == HOST_PING:
             for device in wireguard.devices[self._site.name].values():
-                device.ping(to)
+                if device.ping(to):
+                    self._record_echo_reply(to, number, sent_at=wireguard.runtime.time)
 
     def _record_echo_reply(self, sender: IPv6Address, number: int, sent_at: float) -> None:
         self._echo_replies.append((sender, number, self._wireguard.runtime.time - sent_at))

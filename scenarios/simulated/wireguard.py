@@ -140,6 +140,8 @@ class WireGuard:
         """By host and port."""
         self.dropping_offloaded: set[str] = set()
         """The hosts whose kernels drop the packets that they should relay."""
+        self.ignoring_pings: set[str] = set()
+        """The hosts that do not answer the echo requests of other daemons."""
         self.probe_delay: Callable[[str, str], float | None] | None = None
         """By sender and receiver. It gives None for a lost probe."""
         self.packet_arrival: Callable[[str, str, bool], float | None] | None = None
@@ -345,14 +347,16 @@ class HandshakingInterface(SimulatedInterface):
             for size, payload in staged:
                 self.send(key, size, payload)
 
-    def ping(self, to: IPv6Address) -> None:
-        """Send an echo request to the address of a peer, which answers it."""
+    def ping(self, to: IPv6Address) -> bool:
+        """Send a daemon's echo request to the address of a peer. Returns whether the reply arrives at once."""
         key = next((key for key, peer in self.read().peers.items() if host_prefix(to) in peer.allowed_ips), None)
         host = self.send(key, PING_BYTES) if key is not None else None
-        if host is not None:
-            for other in self._wireguard.devices[host].values():
-                if self.key in other.tunnels:
-                    other.send(self.key, PING_BYTES)
+        if host is None or host in self._wireguard.ignoring_pings:
+            return False
+        for other in self._wireguard.devices[host].values():
+            if other.key == key and self.key in other.tunnels:
+                return other.send(self.key, PING_BYTES) == self.host
+        return False
 
     def initiation(self, to: bytes, index: bytes) -> bytes:
         fields = _INITIATION.pack(headers.INITIATION, index, self.key, self._wireguard.wall(self.host))
