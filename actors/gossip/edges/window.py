@@ -2,6 +2,10 @@
 
 The receiver acknowledges messages by sequence number. The window is open while the oldest unacknowledged message is
 younger than the minimum RTT plus `MAX_DELAY`. This bounds the queueing delay on the shared connection.
+
+That delay shows only after `MAX_DELAY`, in which a flood could queue many seconds' worth of a slow link. So the bytes
+in flight are also limited, to `MAX_BURST` plus those that were recently acknowledged. This limit doubles with each
+round trip, as in TCP's slow start.
 """
 
 from __future__ import annotations
@@ -13,6 +17,10 @@ from msgspec import Struct
 
 MIN_WINDOW = 32 * 1024
 """Bytes that may always be in flight, whatever the delay."""
+MAX_BURST = 192 * 1024
+"""Bytes that may be in flight before the link has shown its rate."""
+RECENT_SECONDS = 0.25
+"""An acknowledgement counts as recent for this long, plus two round trips."""
 MAX_DELAY = 0.1
 """The target queueing delay in seconds."""
 ACK_TIMEOUT = 3.0
@@ -28,12 +36,19 @@ class _InFlight(Struct, frozen=True):
     sent_at: float
 
 
+class _Acknowledged(Struct, frozen=True):
+    size: int
+    at: float
+
+
 class Window:
     """The window of one connection in one direction. Times are monotonic seconds."""
 
     def __init__(self) -> None:
         self._unacknowledged: deque[_InFlight] = deque()
         self._bytes_in_flight = 0
+        self._recent: deque[_Acknowledged] = deque()
+        self._recent_bytes = 0
         self._last_number = 0
         self._min_rtt = inf
         self._previous_min_rtt = inf
@@ -42,12 +57,22 @@ class Window:
     def expire(self, now: float) -> None:
         while self._unacknowledged and now - self._unacknowledged[0].sent_at >= ACK_TIMEOUT:
             self._bytes_in_flight -= self._unacknowledged.popleft().size
+        recent_since = now - RECENT_SECONDS - 2 * self._base_rtt()
+        while self._recent and self._recent[0].at < recent_since:
+            self._recent_bytes -= self._recent.popleft().size
 
     def is_open(self, now: float) -> bool:
         """Whether more may be sent. Call `expire` first."""
+        if self._bytes_in_flight < MIN_WINDOW:
+            return True
+        if self._bytes_in_flight >= MAX_BURST + self._recent_bytes:
+            return False
+        return now - self._unacknowledged[0].sent_at < MAX_DELAY + self._base_rtt()
+
+    def _base_rtt(self) -> float:
+        """The minimum RTT, or 0 before the first acknowledgement."""
         min_rtt = min(self._min_rtt, self._previous_min_rtt)
-        max_age = MAX_DELAY + (min_rtt if min_rtt < inf else 0.0)
-        return self._bytes_in_flight < MIN_WINDOW or now - self._unacknowledged[0].sent_at < max_age
+        return min_rtt if min_rtt < inf else 0.0
 
     def next_number(self) -> int:
         return (self._last_number + 1) % _SEQUENCE_SPACE
@@ -69,6 +94,8 @@ class Window:
         while self._unacknowledged:
             sent = self._unacknowledged.popleft()
             self._bytes_in_flight -= sent.size
+            self._recent.append(_Acknowledged(sent.size, now))
+            self._recent_bytes += sent.size
             if sent.number == number:
                 self._min_rtt = min(self._min_rtt, now - sent.sent_at)
                 return
