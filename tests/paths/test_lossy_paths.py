@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from actors.wireguard_device.measured_paths import ECHO_INTERVAL, ECHOES_AVERAGED
 from scenarios.runner.testbed import ResolvedAction
 from scenarios.script import actions as a
 from scenarios.script.reading import parse
 from scenarios.simulated.testbed import SimulatedTestbed
+from tests.helpers.seeds import SEED
 from tests.paths.random_networks import Nobody
 from tests.paths.talking import talk
 
@@ -24,7 +26,7 @@ timeline: [{traffic: {hosts: laptop, to: laptop}}]
 
 
 def relayed_laptops(pings: str = "yes") -> SimulatedTestbed:
-    stage = SimulatedTestbed(parse(SCRIPT.replace("PINGS", pings), "loss.yaml"), 3, 2)
+    stage = SimulatedTestbed(parse(SCRIPT.replace("PINGS", pings), "loss.yaml"), 3, SEED)
     stage.set_up(Nobody())
     assert talk(stage, PAIR, 10) == []
     assert ("loss" in stage.hosts["laptop-1"].dashboard.why("laptop-2", 0)) == (pings == "yes")
@@ -49,7 +51,10 @@ def do(stage: SimulatedTestbed, action: a.Action, host: str = "laptop-2", *, und
 def test_a_lossy_path_has_a_note_until_it_has_recovered() -> None:
     stage = relayed_laptops()
     do(stage, a.Loss(0.2))
-    assert ("laptop-1", "packet-loss") in notes_during(stage, 100)
+    # The note needs 4 of 20 random pings to be lost, so it has no deadline. With 36 % of the round trips lost, about
+    # one series of 20 in 14 stays below that. Eight such series in a row have a chance of one in a billion.
+    seconds = round(8 * ECHOES_AVERAGED * ECHO_INTERVAL)
+    assert any(("laptop-1", "packet-loss") in notes_during(stage, 2) for _ in range(0, seconds, 2))
     do(stage, a.Loss(0.0))
     talk(stage, PAIR, 105)
     assert notes_during(stage, 2) == set()
