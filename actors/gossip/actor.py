@@ -382,9 +382,10 @@ class GossipActor(Actor):
             self._next_report_at = now + QUIET_REPORT_INTERVAL
             out.append(self._counters())
 
+        out += self._tunnels.poll(schedule)  # It sends, which may leave a backlog.
         if self._has_backlog():
             schedule.wake_at(now)
-        return [*out, *self._tunnels.poll(schedule), *self._links.rtts.take_reports()]
+        return [*out, *self._links.rtts.take_reports()]
 
     def _counters(self) -> m.GossipCounted:
         counts = Counter(self.transport.counters())

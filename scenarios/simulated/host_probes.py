@@ -40,7 +40,7 @@ class AssumedTunnels(LiteralUnderlay):
 
     def __init__(self, meshes: set[str], is_answered: Callable[[str, NodeKey], bool]) -> None:
         self.meshes = meshes
-        """The meshes in which the host would have an interface. Like an interface, an entry outlives a killed daemon."""
+        """The meshes in which the host would have an interface. An entry outlives a killed daemon."""
         self.is_answered = is_answered
         """Whether a member of a mesh would answer a ping now."""
 

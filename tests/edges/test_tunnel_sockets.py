@@ -73,6 +73,7 @@ class End:
         payloads, self.sent = self.sent, []
         for payload in payloads:
             other.sockets.receive(MESH, MEMBER, payload, now)
+        other.report(now)
 
 
 @pytest.fixture
@@ -169,6 +170,15 @@ def test_a_burst_that_overflows_a_default_buffer_is_forwarded_in_few_messages(en
     forward_all(nas)
     assert [packet for payload in nas.sent for packet in unpack(payload)[1][1:]] == burst
     assert len(nas.sent) == 4
+
+
+def test_messages_that_are_read_together_get_one_acknowledgement(ends):
+    nas, server = ends
+    for number in range(3):
+        nas.send(data(1, 100, number), 1.0)
+    newest = unpack(nas.sent[-1])[1][0]
+    nas.deliver_to(server, 1.0)
+    assert [(kind, items[0]) for kind, items in map(unpack, server.sent)] == [(PayloadKind.TUNNEL_PACKETS_ACK, newest)]
 
 
 def test_only_data_packets_of_one_session_and_size_are_written_together(ends):

@@ -96,6 +96,8 @@ class TunnelSockets:
         """The port on which this host's WireGuard listens, by mesh."""
         self._requesters: dict[str, Container[NodeKey] | None] = {}
         """The members that have asked this node for TCP, by mesh. None stands for all members."""
+        self._to_acknowledge: dict[tuple[str, NodeKey], bytes] = {}
+        """The newest sequence number from each member since the last `poll`. Acknowledgements are cumulative."""
         self._changed = False
         self.dropped = 0
 
@@ -162,7 +164,7 @@ class TunnelSockets:
         if kind is PayloadKind.TUNNEL_PACKETS_ACK:
             self._handle_ack(mesh, key, _SEQUENCE_NUMBER.unpack(number)[0], contents, now)
         else:
-            self._acknowledge(mesh, key, number)
+            self._to_acknowledge[mesh, key] = number
             if any(packet.startswith(_HANDSHAKE_INITIATION) for packet in contents):
                 self._accept_tunnel(mesh, key, now)
             self._deliver(mesh, key, contents, now)
@@ -203,7 +205,12 @@ class TunnelSockets:
             _write_packets(proxy.socket, batch)
 
     def poll(self, schedule: Schedule) -> list[m.TcpTunnels]:
-        """Close expired proxies. If any proxy has changed since the last call, return the tunnels of each mesh."""
+        """Acknowledge what was received, and close expired proxies. If any proxy has changed since the last call,
+        return the tunnels of each mesh."""
+        for (mesh, key), number in self._to_acknowledge.items():
+            self._acknowledge(mesh, key, number)
+        self._to_acknowledge.clear()
+
         expired = [key for key, each in self._proxies.items() if schedule.is_due(each.expires_at)]
         for proxy_key in expired:
             self._close(proxy_key)
