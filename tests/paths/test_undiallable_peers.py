@@ -26,11 +26,13 @@ def gates_cannot_be_dialled(monkeypatch: pytest.MonkeyPatch) -> None:
     )
 
 
-def started(seed: int, gates: int = 1, gates_have_udp: bool = True) -> SimulatedTestbed:
+def started(
+    seed: int, gates: int = 1, gates_have_udp: bool = True, others_answer_pings: bool = True
+) -> SimulatedTestbed:
     groups = (
-        Group("hub", 1),
+        Group("hub", 1, pings=others_answer_pings),
         Group("gate", gates, nat=True, udp=gates_have_udp),
-        Group("laptop", 1, "client", nat=True),
+        Group("laptop", 1, "client", nat=True, pings=others_answer_pings),
     )
     script = Script("gates", "", gates + 2, groups, {"demo": ("hub", "gate", "laptop")}, expect=(BY_PATH,))
     stage = SimulatedTestbed(script, gates + 2, seed)
@@ -81,9 +83,10 @@ def test_a_gate_without_udp_is_reached_by_tcp(seed: int) -> None:
     assert paths_after(stage, [("hub-1", "gate-1")], 20.0) == {"tcp"}
 
 
-def test_a_gate_says_nothing_if_it_takes_the_hub_for_dead_for_a_moment() -> None:
+@pytest.mark.parametrize(("answers_pings", "state"), [(False, "pruned"), (True, "daemon-down")])
+def test_a_gate_says_nothing_if_it_takes_the_hub_for_dead_for_a_moment(answers_pings: bool, state: str) -> None:
     """That happens when the gate's router gets another address, because gossip returns later than the tunnel."""
-    stage, said, states = started(0), set(), set()
+    stage, said, states = started(0, others_answer_pings=answers_pings), set(), set()
     gate = stage.hosts["gate-1"]
     stage.hosts["laptop-1"].stall(1000.0)
     stage.run(40.0)
@@ -93,5 +96,5 @@ def test_a_gate_says_nothing_if_it_takes_the_hub_for_dead_for_a_moment() -> None
         status = gate.dashboard.status(None, gate.runtime.now())
         said |= {each["code"] for each in (*status["problems"], *status["notes"])}
         states.add(gate.members("demo")["hub-1"])
-    assert states == {"alive", "pruned"}
+    assert states == {"alive", state}
     assert said <= {"admin-key-only-here"}
