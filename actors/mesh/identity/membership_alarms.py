@@ -29,8 +29,8 @@ _PROBLEMS = {
     ),
     Verdict.ORPHANED: (
         kinds.CERTIFICATE_CHAIN_INVALID,
-        "this node is no longer in {mesh}: its token had expired, or the member that admitted it, or one with the same "
-        "token, was evicted",
+        "this node is no longer in {mesh}: its token had expired, the admin that invited it was removed, or the member "
+        "that admitted it, or one with the same token, was evicted",
     ),
     Verdict.KEY_CONFLICT: (
         kinds.KEYS_ALREADY_IN_USE,

@@ -157,6 +157,7 @@ def test_a_node_admitted_by_a_removed_admin_learns_that_it_is_no_member() -> Non
     token = first.ask("invite", mesh="demo")["token"]
     with pytest.raises(LocalError) as refused:
         late.ask("join-mesh", token=token)
+    assert "the admin that invited it was removed" in refused.value.problem.message
     assert "leave-mesh demo" in refused.value.problem.hint
     late.ask("leave-mesh", mesh="demo")
     late.ask("join-mesh", token=token)
