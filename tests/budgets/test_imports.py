@@ -13,6 +13,7 @@ from pathlib import Path
 from scenarios.real.hosts import World
 from tests.budgets.judging import check
 from tests.cli.commands import STATUS, process
+from tests.cli.complete_answers import CompleteAnswers
 from tests.helpers.canned_daemon import canned_daemon
 from tests.helpers.nodes import GENEROUS, ask_daemon, daemon_answers, wait_for
 
@@ -88,9 +89,10 @@ def test_the_libraries_of_status_on_a_terminal(tmp_path: Path) -> None:
     """A library such as rich costs more time than all of the project's own modules together."""
     terminal, end = pty.openpty()
     with canned_daemon(tmp_path / "run" / "control.sock") as daemon, open(terminal), open(end) as output:
-        daemon.answers["status"] = STATUS
+        daemon.answers = CompleteAnswers(status=STATUS)
         with process(daemon.path, "status", stdout=output, env={**os.environ, **VERBOSE, "COLUMNS": "60"}) as status:
             report = status.communicate(timeout=GENEROUS)[1].decode(errors="replace")
+    assert status.returncode == 0
     # The modules before the project's first module depend on the installation.
     packages = set(re.findall(r"import '([a-z]\w*)[\w.]*' #", report.partition("import 'smeg' #")[2]))
     check({"libraries-of-status": Counter(packages - sys.stdlib_module_names - {"smeg"})}, 0)
