@@ -47,7 +47,6 @@ from tests.helpers.nodes import (
     wait_for,
     wait_for_value,
 )
-from tests.measuring.release import launcher
 from tests.released import programs
 
 RULES = """
@@ -144,7 +143,7 @@ class Town:
         self.nats = {each.name: Nat(world, number, each.host) for number, each in enumerate(behind_nat, 1)}
         self._put_nginx_in_container(self.web2)
         self.nodes = [self.hub, *self.providers, self.laptop, self.old]
-        self._release_10 = launcher(programs.install(10, folder))
+        self._release_10 = programs.launcher(programs.install(10, folder))
         # Only an admin with 1.9.0 can add a service while a member has that version.
         self.start_daemons(self.hub)
         form_mesh(self.nodes, "home")

@@ -19,10 +19,10 @@ from smeg.client.polling import poll_for
 from smeg.errors import LocalError
 from tests.helpers.nodes import Node, ask_daemon
 from tests.measuring import company
+from tests.measuring.checkouts import checked_out, compared
 from tests.measuring.company import MESH
 from tests.measuring.processes import is_runnable, processor_seconds
-from tests.measuring.release import checked_out, compared, launcher
-from tests.released.programs import SOURCES
+from tests.released.programs import SOURCES, launcher
 
 PATIENCE_SECONDS = 300
 SERVICES = 3

@@ -1,7 +1,7 @@
 """Measures the processor time that one join and one death cost a member, over all threads of its daemon.
 
-Four real daemons are members of one mesh: a peer and a client, each of today and of release 3. The other members exist
-only as documents, and `neighbours` emulates those that bring the news. The daemons plan their interfaces in memory.
+Two real daemons are members of one mesh: a peer and a client. The other members exist only as documents, and
+`neighbours` emulates those that bring the news. The daemons plan their interfaces in memory.
 Each figure is the median of several changes, less the time that the daemon uses while nothing changes.
 """
 
@@ -34,10 +34,8 @@ from smeg.model.membership.rings import Rings
 from smeg.model.settings import enforced_rules
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.util.replacing import replace
-from tests.measuring.joiner import MESH, PROGRAMS, Daemon, until
+from tests.measuring.joiner import MESH, Daemon, until
 from tests.measuring.neighbours import Neighbours, Person
-from tests.measuring.release import compared, released
-from tests.released.programs import python
 
 SIZES = (300, 3000, 10_000)
 CHANGES = 7
@@ -157,23 +155,22 @@ class _Founder:
 
 def measure(kind: Kind, largest: int) -> Iterator[tuple[str, str]]:
     """Measure a mesh with so many members, and the smaller ones of `SIZES`."""
-    with released() as release:
-        for size in (*(size for size in SIZES if size < largest), largest):
-            for change, used in costs(kind, size, (PROGRAMS, Path(python(release)).parent)).items():
-                for role, today, before in zip(ROLES, used[: len(ROLES)], used[len(ROLES) :], strict=True):
-                    yield f"{change}, {size:,} members, on a {role.value}", compared(today, before, "{:.1f} ms")
+    for size in (*(size for size in SIZES if size < largest), largest):
+        for change, used in _costs(kind, size).items():
+            for role, milliseconds in zip(ROLES, used, strict=True):
+                yield f"{change}, {size:,} members, on a {role.value}", f"{milliseconds:.1f} ms"
 
 
-def costs(kind: Kind, size: int, programs: Iterable[Path]) -> dict[str, list[float]]:
-    """For each kind of change, the milliseconds of a daemon of each of the `ROLES` from each folder of programs."""
+def _costs(kind: Kind, size: int) -> dict[str, list[float]]:
+    """For each kind of change, the milliseconds of a daemon of each of the `ROLES`."""
     with tempfile.TemporaryDirectory() as folder, ExitStack() as processes:
         founder = _Founder(kind, size + CHANGES + SPARE_NEWCOMERS)
         daemons: dict[Daemon, _Admitted] = {}
-        for number, (program, role) in enumerate(((each, role) for each in programs for role in ROLES), 1):
+        for number, role in enumerate(ROLES, 1):
             address = f"127.83.0.{number}"
             dns = f"dnsAddress: {address}\ndnsPort: 0\n" if kind.has_ipv4_and_rules else ""
             settings = f"role: {role.value}\nheartBeatInterval: {EPOCH_SECONDS}\n{dns}"
-            daemon = Daemon(Path(folder, f"daemon{number}"), address, settings, program)
+            daemon = Daemon(Path(folder, f"daemon{number}"), address, settings)
             daemons[daemon] = founder.admit_daemon(daemon, role)
         count = size - len(daemons) - 1
         others = founder.invent_members(count)

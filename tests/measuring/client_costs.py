@@ -15,11 +15,12 @@ from statistics import mean, median
 from scenarios.real.hosts import World
 from tests.helpers.nodes import Node
 from tests.measuring.beside import host_processor_seconds
+from tests.measuring.checkouts import checked_out, compared
 from tests.measuring.costs import SETTLE_SECONDS
 from tests.measuring.many_daemons import PEERS, Figures, ManyDaemons
 from tests.measuring.processes import processor_seconds, wake_ups
-from tests.measuring.release import checked_out, compared, launcher
 from tests.measuring.watching import PATIENCE, alive, wait_until
+from tests.released.programs import launcher
 
 STARTS = 15
 """The median of this many starts counts."""
@@ -48,7 +49,7 @@ def measure(clients: int, seconds: int, checkout: Path | None = None) -> Figures
     other = checkout.absolute().name
     with World() as one, World() as two, ThreadPoolExecutor() as threads:
         meshes = [
-            ManyDaemons(world, PEERS + clients, PATIENCE, [version])
+            ManyDaemons(world, PEERS + clients, PATIENCE, version)
             for world, version in zip((one, two), versions, strict=True)
         ]
         list(threads.map(_form, meshes))

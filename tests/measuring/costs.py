@@ -1,8 +1,7 @@
-"""Compares today's code with a release: start, rest, memory, and how soon failures are known.
+"""Measures a large and a small mesh of real daemons: start, rest, memory, and how soon failures are known.
 
-Both run at the same time, each in a world of its own, so that other work on the machine slows them alike. A mesh is
-formed and watched at rest. Then more hosts join, one after another, and as many are cut off. Each of these is the relay
-between two clients at that time.
+Both are formed and watched at rest at the same time. Then more hosts join, one after another, and as many are cut off.
+Each of these is the relay between two clients at that time.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ from __future__ import annotations
 import random
 import re
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
@@ -21,8 +20,6 @@ from scenarios.real.hosts import Host, World
 from tests.measuring import beside
 from tests.measuring.processes import resident_mib, wake_ups
 from tests.measuring.programs import Smegmesh
-from tests.measuring.release import compared, released
-from tests.released.programs import Environment
 
 FEWEST_HOSTS = 5
 SETTLE_SECONDS = 75.0
@@ -36,10 +33,10 @@ ANSWER = re.compile(r"^\[([\d.]+)\] .* ttl=", re.MULTILINE)
 
 
 class Mesh:
-    """The hosts of one version of the code."""
+    """`form` starts `count` peers. `TRIALS` more peers and two clients can join later."""
 
-    def __init__(self, world: World, count: int, release: Environment | None) -> None:
-        self._program = Smegmesh(world, release)
+    def __init__(self, world: World, count: int) -> None:
+        self._program = Smegmesh(world)
         self._waiting = [world.host(f"h{number}") for number in range(count + TRIALS)]
         self._clients = world.host("asks"), world.host("answers")
         self._peers: list[Host] = []
@@ -103,58 +100,46 @@ class Mesh:
 
 
 def measure(count: int) -> Iterator[tuple[str, str]]:
-    with released() as release, ExitStack() as worlds:
-        pairs = {
-            hosts: [Mesh(worlds.enter_context(World()), hosts, version) for version in (None, release)]
-            for hosts in (count, min(FEWEST_HOSTS, count))
-        }
+    sizes = (count, FEWEST_HOSTS) if count > FEWEST_HOSTS else (count,)
+    with ExitStack() as worlds:
+        meshes = {hosts: Mesh(worlds.enter_context(World()), hosts) for hosts in sizes}
         with ThreadPoolExecutor() as threads:
-            list(threads.map(Mesh.form, chain(*pairs.values())))
+            list(threads.map(Mesh.form, meshes.values()))
             time.sleep(SETTLE_SECONDS)
-            at_rest = list(threads.map(_idle, pairs.values(), pairs))
-        for (hosts, meshes), figures in zip(pairs.items(), at_rest, strict=True):
-            for figure, value in chain(figures, _joins_and_failures(meshes)):
+            at_rest = list(threads.map(_idle, meshes.values(), meshes))
+        for (hosts, mesh), figures in zip(meshes.items(), at_rest, strict=True):
+            for figure, value in chain(figures, _joins_and_failures(mesh)):
                 yield f"{hosts} hosts: {figure}", value
-            for mesh in meshes:
-                mesh.close()
+            mesh.close()
 
 
-def _joins_and_failures(meshes: Sequence[Mesh]) -> Iterator[tuple[str, str]]:
-    today, before = map(median, _in_turn(meshes, Mesh.join))
-    yield "one more host starts, joins, and pings all", compared(today, before, "{:.2f} s")
-    for mesh in meshes:
-        mesh.add_clients()
+def _joins_and_failures(mesh: Mesh) -> Iterator[tuple[str, str]]:
+    yield "one more host starts, joins, and pings all", f"{median(_repeat(mesh.join)):.2f} s"
+    mesh.add_clients()
     time.sleep(GRACE_SECONDS)
-    failures = _in_turn(meshes, Mesh.cut_off_relay)
-    for index, figure in enumerate(("a host was cut off, and all know it", "a relay dies: time without answers")):
-        today, before = (mean(trial[index] for trial in trials) for trials in failures)
-        yield figure, compared(today, before, "{:.2f} s")
+    until_known, without_answers = zip(*_repeat(mesh.cut_off_relay), strict=True)
+    yield "a host was cut off, and all know it", f"{mean(until_known):.2f} s"
+    yield "a relay dies: time without answers", f"{mean(without_answers):.2f} s"
 
 
-def _in_turn[Result](meshes: Sequence[Mesh], trial: Callable[[Mesh], Result]) -> list[list[Result]]:
-    """The results of `TRIALS` trials for each mesh."""
-    results: list[list[Result]] = [[] for _ in meshes]
+def _repeat[Result](trial: Callable[[], Result]) -> Iterator[Result]:
     for _ in range(TRIALS):
-        for mesh, found in zip(meshes, results, strict=True):
-            time.sleep(PAUSE_SECONDS)
-            found.append(trial(mesh))
-    return results
+        time.sleep(PAUSE_SECONDS)
+        yield trial()
 
 
-def _idle(meshes: Sequence[Mesh], hosts: int) -> list[tuple[str, str]]:
-    counters: dict[tuple[str, str], Callable[[Mesh, Host], float]] = {
-        ("processor time of an idle host", "{:.3%} of a core"): lambda _, host: beside.host_processor_seconds(host),
-        ("wake-ups of an idle daemon", "{:.1f} a second"): Mesh.wake_ups,
-        ("sent by an idle host", "{:.0f} B/s"): lambda _, host: beside.sent_bytes(host),
+def _idle(mesh: Mesh, hosts: int) -> list[tuple[str, str]]:
+    counters: dict[tuple[str, str], Callable[[Host], float]] = {
+        ("processor time of an idle host", "{:.3%} of a core"): beside.host_processor_seconds,
+        ("wake-ups of an idle daemon", "{:.1f} a second"): mesh.wake_ups,
+        ("sent by an idle host", "{:.0f} B/s"): beside.sent_bytes,
     }
 
-    def read() -> list[list[float]]:
-        return [[mesh.total(partial(counter, mesh)) for mesh in meshes] for counter in counters.values()]
+    def read() -> list[float]:
+        return [mesh.total(counter) for counter in counters.values()]
 
     first, figures = read(), []
     time.sleep(beside.IDLE)
-    for (figure, form), starts, ends in zip(counters, first, read(), strict=True):
-        today, before = ((end - start) / beside.IDLE / hosts for start, end in zip(starts, ends, strict=True))
-        figures.append((figure, compared(today, before, form)))
-    today, before = (mesh.total(mesh.resident_mib) / hosts for mesh in meshes)
-    return [*figures, ("memory of the daemon", compared(today, before, "{:.1f} MiB"))]
+    for (figure, form), start, end in zip(counters, first, read(), strict=True):
+        figures.append((figure, form.format((end - start) / beside.IDLE / hosts)))
+    return [*figures, ("memory of the daemon", f"{mesh.total(mesh.resident_mib) / hosts:.1f} MiB")]

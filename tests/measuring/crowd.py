@@ -37,7 +37,7 @@ class Crowd:
     """Prepares the state of `peer`, whose daemon the caller starts. The mesh has so many `clients`, and so many
     `newcomers` can join later. The clients are called c0, c1 and so on."""
 
-    def __init__(self, world: World, clients: int, newcomers: int = 0, *, like_release_6: bool = False) -> None:
+    def __init__(self, world: World, clients: int, newcomers: int = 0) -> None:
         self.peer = Node(world.host("peer"), world.wireguard(), heartBeatInterval=None)
         self._clients = clients
         self._orders = emulated_clients.Orders()
@@ -47,7 +47,6 @@ class Crowd:
         # SQLite cannot open a file through the link that leads into a host.
         with TemporaryDirectory() as state:
             self._cast = self._write_mesh(Path(state), clients + newcomers)
-            self._cast.like_release_6 = like_release_6
             shutil.copytree(state, self.peer.host.folder / "state")
         self.program = self._start_program()
 

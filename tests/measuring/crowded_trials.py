@@ -6,7 +6,7 @@ import os
 import signal
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from subprocess import TimeoutExpired
 
 from scenarios.real.hosts import Process, World
@@ -14,10 +14,8 @@ from smeg.errors import LocalError
 from tests.helpers.nodes import Node
 from tests.measuring.crowd import MESH, Crowd
 from tests.measuring.processes import processor_seconds, resident_mib
-from tests.measuring.release import compared, launcher, released
 from tests.measuring.watching import PATIENCE, Prunes, alive, duration, durations, seconds_until, wait_until
 
-RELEASE = 5
 CHANGE_EVERY = 10
 """Seconds from a join to the next death, and from a death to the next join."""
 MEMORY_SAMPLES = 10
@@ -33,9 +31,9 @@ Figures = Iterator[tuple[str, str]]
 
 
 class Trial:
-    def __init__(self, world: World, clients: int, newcomers: int = 0, *, like_release_6: bool = False) -> None:
+    def __init__(self, world: World, clients: int, newcomers: int = 0) -> None:
         self._world = world
-        self.crowd = Crowd(world, clients, newcomers, like_release_6=like_release_6)
+        self.crowd = Crowd(world, clients, newcomers)
         self.peer = self.crowd.peer
         self.real_clients: list[Node] = []
         self.deaths: dict[str, float] = {}
@@ -45,10 +43,10 @@ class Trial:
         assert self.peer.daemon is not None
         return self.peer.daemon
 
-    def start(self, *launcher: str) -> float:
+    def start(self) -> float:
         """Returns the seconds until the peer is well."""
         began = time.monotonic()
-        self.peer.launch(*launcher)
+        self.peer.launch()
         wait_until(lambda: alive(self.peer), "the peer has loaded its members")
         self.crowd.connect()
         return time.monotonic() - began + seconds_until(self.is_well)
@@ -63,10 +61,10 @@ class Trial:
         self.deaths.update(dict.fromkeys(names, died_at))
         return names
 
-    def admit(self, name: str, *launcher: str) -> str:
+    def admit(self, name: str) -> str:
         """A real client joins. Returns how long it took until it could ping the peer, or why it failed."""
         node = Node(self._world.host(name), self._world.wireguard(), heartBeatInterval=None, role="client")
-        node.launch(*launcher)
+        node.launch()
         wait_until(lambda: node.call("status"), f"{name} answers")
         began = time.monotonic()
         try:
@@ -95,13 +93,12 @@ class Trial:
 
 
 def changing(clients: int, seconds: int) -> Figures:
-    """A client joins or dies every ten seconds. Two real clients are among the emulated clients."""
+    """A client joins or dies every ten seconds. A real client is among the emulated clients."""
     changes = max(2, seconds // CHANGE_EVERY)
-    with released(RELEASE) as release, World() as world:
+    with World() as world:
         trial = Trial(world, clients, changes)
         yield "the peer starts, until all clients are connected and alive", duration(trial.start())
-        yield "a real client joins, and pings the peer", trial.admit("today")
-        yield f"a real client of release {RELEASE} does so", trial.admit(f"release{RELEASE}", *launcher(release))
+        yield "a real client joins, and pings the peer", trial.admit("real")
         prunes = {node: Prunes(node, trial.deaths, 0) for node in (trial.peer, *trial.real_clients)}
         began, memory = time.monotonic(), [resident_mib(trial.daemon.pid)]
         used, used_by_crowd = processor_seconds(trial.daemon.pid), processor_seconds(trial.crowd.program.pid)
@@ -124,11 +121,11 @@ def changing(clients: int, seconds: int) -> Figures:
         yield from trial.ending()
 
 
-def failures(clients: int, seconds: int, *, like_release_6: bool = False) -> Figures:
+def failures(clients: int, seconds: int) -> Figures:
     """For so many seconds, a client joins or fails every ten seconds. Then a third of the clients fail at once."""
     changes = max(2, seconds // CHANGE_EVERY)
     with World() as world:
-        trial = Trial(world, clients, changes, like_release_6=like_release_6)
+        trial = Trial(world, clients, changes)
         yield "the peer starts, until all clients are connected and alive", duration(trial.start())
         pruned, began, used = Prunes(trial.peer, trial.deaths, 0), time.monotonic(), processor_seconds(trial.daemon.pid)
         for change in range(changes):
@@ -153,25 +150,19 @@ def _alive_of(node: Node, living: int) -> str:
 
 
 def calm(clients: int, seconds: int) -> Figures:
-    """A peer of today and a peer of the release run at the same time, so that other work slows both alike."""
-    with released(RELEASE) as release, ExitStack() as worlds:
-        today, before = trials = [Trial(worlds.enter_context(World()), clients) for _ in range(2)]
-        starts = today.start(), before.start(*launcher(release))
-        yield "the peer starts", compared(*starts, "{:.1f} s", RELEASE)
+    """The peer is watched for so many seconds in which nothing changes."""
+    with World() as world:
+        trial = Trial(world, clients)
+        yield "the peer starts", f"{trial.start():.1f} s"
         time.sleep(REST)
-        used = [processor_seconds(trial.daemon.pid) for trial in trials]
+        used = processor_seconds(trial.daemon.pid)
         time.sleep(seconds)
-        new, old = (
-            (processor_seconds(each.daemon.pid) - was) / seconds for each, was in zip(trials, used, strict=True)
-        )
-        yield "processor time", compared(new, old, "{:.1%} of a core", RELEASE)
-        yield "for each client and second", compared(1e6 * new / clients, 1e6 * old / clients, "{:.0f} µs", RELEASE)
-        new, old = (resident_mib(trial.daemon.pid) for trial in trials)
-        yield "memory", compared(new, old, "{:.0f} MiB", RELEASE)
-        new, old = (Prunes(trial.peer, {}, 0).false() for trial in trials)
-        yield "living members pruned", f"{new}; release {RELEASE}: {old}"
-        before.crowd.check_program()
-        yield from today.ending()
+        share = (processor_seconds(trial.daemon.pid) - used) / seconds
+        yield "processor time", f"{share:.1%} of a core"
+        yield "for each client and second", f"{1e6 * share / clients:.0f} µs"
+        yield "memory", f"{resident_mib(trial.daemon.pid):.0f} MiB"
+        yield "living members pruned", str(Prunes(trial.peer, {}, 0).false())
+        yield from trial.ending()
 
 
 def mishaps(clients: int, seconds: int) -> Figures:

@@ -22,7 +22,6 @@ from scenarios.real.underlay import Underlay
 from smeg.errors import LocalError
 from tests.helpers.nodes import Node, form_mesh
 from tests.measuring.recovery import WATCH, Stream
-from tests.measuring.release import launcher, released
 from tests.measuring.watching import seconds_until, wait_until
 
 Trial = Callable[[], str]
@@ -38,13 +37,12 @@ _WIREGUARD_DATA = "meta l4proto udp @th,64,32 0x04000000"
 
 
 class Site:
-    """One world with daemons. `launch` is the command that runs a program of the measured version."""
+    """One world with daemons."""
 
-    def __init__(self, world: World, launch: Sequence[str]) -> None:
+    def __init__(self, world: World) -> None:
         self.world = world
         self.routers: dict[str, Host] = {}
         """The NAT router of each client."""
-        self._launch = launch
         self._backend = world.wireguard()
 
     def peer(self, name: str, backend: str | None = None) -> Node:
@@ -66,7 +64,7 @@ class Site:
 
     def start(self, *nodes: Node) -> None:
         for node in nodes:
-            node.launch(*self._launch)
+            node.launch()
             wait_until(node.answers, f"{node.name} answers")
 
     def start_mesh(self, *nodes: Node) -> None:
@@ -74,7 +72,7 @@ class Site:
         form_mesh(list(nodes), MESH)
 
     def cli(self, node: Node, *argv: str) -> str:
-        done = node.host.run([*self._launch, "smeg-cli", "--json", *argv], timeout=WATCH, check=False)
+        done = node.host.run(["smeg-cli", "--json", *argv], timeout=WATCH, check=False)
         if done.returncode:
             raise LocalError("command-failed", f"`smeg-cli {argv[0]}` on {node.name}: {done.stdout or done.stderr}")
         return done.stdout
@@ -285,11 +283,11 @@ ROWS: dict[str, Callable[[Site], Trial]] = {
 }
 
 
-def measure(rounds: int, launch: Sequence[str] = ()) -> Iterator[tuple[str, str]]:
+def measure(rounds: int) -> Iterator[tuple[str, str]]:
     """Each round has new keys. Raises `LocalError` at the end if a row could not be measured."""
     unmeasured = []
     for _ in range(rounds):
-        for name, result in _run_round(launch).items():
+        for name, result in _run_round().items():
             try:
                 yield name, result.result()
             except (TimeoutError, LocalError) as error:
@@ -298,14 +296,9 @@ def measure(rounds: int, launch: Sequence[str] = ()) -> Iterator[tuple[str, str]
         raise LocalError("not-measured", "; ".join(unmeasured))
 
 
-def measure_release(release: int, rounds: int) -> Iterator[tuple[str, str]]:
-    with released(release) as environment:
-        yield from measure(rounds, launcher(environment))
-
-
-def _run_round(launch: Sequence[str]) -> dict[str, Future[str]]:
+def _run_round() -> dict[str, Future[str]]:
     with ExitStack() as worlds, ThreadPoolExecutor(len(ROWS)) as pool:
-        trials = {name: pool.submit(build, Site(worlds.enter_context(World()), launch)) for name, build in ROWS.items()}
+        trials = {name: pool.submit(build, Site(worlds.enter_context(World()))) for name, build in ROWS.items()}
         wait(trials.values())
         return {name: pool.submit(_run_trial, trial) for name, trial in trials.items()}
 

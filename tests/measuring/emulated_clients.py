@@ -11,9 +11,6 @@ Each client has a TCP connection of its own, and asks as much of the peer as a r
 - opens a repair round about once a minute, and answers the peer's repairs;
 - asks for all documents if it is a newcomer.
 
-With `like_release_6`, a client also answers each epoch, forwards the answers twice and announces the epoch. While any
-member is offline, it opens a repair round every ten seconds.
-
 The clients have no WireGuard, and a client that has missed some news catches up with the next news.
 """
 
@@ -42,7 +39,7 @@ from smeg.messages import Channel
 from smeg.wire.heartbeat import HeartbeatMessage
 from smeg.wire.payloads import PayloadKind, chunks, pack, unpack
 from tests.measuring.emulated_heartbeats import EmulatedHeartbeats
-from tests.measuring.shared_knowledge import EPOCH_SECONDS, SharedKnowledge
+from tests.measuring.shared_knowledge import SharedKnowledge
 
 CAST, ORDERS, CONNECTED = "cast", "orders", "connected"
 """The files with `Cast` and `Orders`, and the file in which this program counts the living clients that the peer has
@@ -51,13 +48,13 @@ DIALS_PER_STEP = 50
 """If all clients dialled in one step, the hellos of the first clients would be late."""
 STEP_SECONDS = 0.05
 STEPS_PER_BEAT, STEPS_PER_REPORT = 20, 5
-# These figures are those of release 6. They do not follow the product, so that measurements stay comparable.
+# These figures do not follow the product, so that measurements stay comparable.
 SHORTEST_TIMEOUT, LONGEST_TIMEOUT, STALL_FACTOR = 3.0, 12.0, 1.5
 FIRST_PING_AHEAD, PING_INTERVAL = 0.25, 0.35
 PINGS_UNTIL_FALLBACK, PING_GAP = 3, 2.5
 PAUSE_SHARE, LONGEST_PAUSE = 1 / 3, 5.0
 MISMATCH_PATIENCE, MISMATCH_INTERVAL = 0.9, 5.0
-PASS_ON_AFTER, FETCH_AFTER = 0.25, (0.8, 1.4)
+FETCH_AFTER = (0.8, 1.4)
 REPAIR_INTERVAL, IDLE_FACTOR, INTRODUCTION_INTERVAL = 10.0, 6, 2.0
 
 _BEAT, _PING, _PONG = PayloadKind.BEAT.value, PayloadKind.PING.value, PayloadKind.PONG.value
@@ -83,7 +80,6 @@ class Cast(msgspec.Struct):
     peer_curve: bytes
     documents: list[bytes]
     roles: list[Role]
-    like_release_6: bool = False
 
 
 class Orders(msgspec.Struct):
@@ -135,7 +131,7 @@ class EmulatedClients:
         self._by_descriptor: dict[int, _Client] = {}
         self._timers: list[tuple[float, int, Callable[[_Client], None], _Client]] = []
         self._timer_numbers = count()
-        self._now = self._changed_at = self._began_at = time.monotonic()
+        self._now = self._began_at = time.monotonic()
 
     def run(self) -> None:
         """Runs until the world of this host ends."""
@@ -302,10 +298,6 @@ class EmulatedClients:
             return
         client.epoch = epoch
         self._known.enter(epoch)
-        if self._cast.like_release_6:
-            self._send_answers(client)
-            self._after(PASS_ON_AFTER, self._send_answers, client)
-            self._after(self._random.uniform(0, EPOCH_SECONDS), self._send_answers, client)
         for seconds in FETCH_AFTER:
             self._after(seconds, self._fetch_answers, client)
 
@@ -323,18 +315,15 @@ class EmulatedClients:
         epoch, has_earlier_answers, listed = self._known.read_answers(payload)
         is_announcement = epoch > client.epoch and not has_earlier_answers
         self._enter(client, epoch)
-        if not self._cast.like_release_6 and client.key not in listed:
+        if client.key not in listed:
             self._send_answers(client)
         if not is_announcement:
             client.states = self._known.states.digest
-            if epoch > client.informed_epoch:
-                client.informed_epoch = epoch
-                if self._cast.like_release_6:
-                    self._after(PASS_ON_AFTER, self._send_answers, client)
+            client.informed_epoch = max(client.informed_epoch, epoch)
 
     def _receive_updates(self, client: _Client, payload: bytes) -> None:
         report = self._known.read_updates(payload).get(client.key)
-        client.states, self._changed_at = self._known.states.digest, self._now
+        client.states = self._known.states.digest
         if report is not None and report.state is not MemberState.ALIVE:
             alive = StateUpdate(client.key, report.incarnation + 1, max(client.epoch, report.epoch), MemberState.ALIVE)
             self._send(client, pack(PayloadKind.STATE_UPDATES, [alive.raw]))
@@ -347,7 +336,6 @@ class EmulatedClients:
                 return
             case PayloadKind.DOCUMENTS:
                 self._known.read_documents(payload)
-                self._changed_at = self._now
             case PayloadKind.STATE_PART | PayloadKind.FULL_STATE:
                 if client.introduction is not None:
                     self._known.read_documents(PayloadKind.DOCUMENTS.value + client.introduction[1:])
@@ -372,8 +360,7 @@ class EmulatedClients:
 
     def _begin_repair_round(self, client: _Client) -> None:
         self._after(REPAIR_INTERVAL * self._random.uniform(0.75, 1.25), self._begin_repair_round, client)
-        is_idle = not self._known.states.offline and self._now > self._changed_at + IDLE_FACTOR * REPAIR_INTERVAL
-        is_idle |= not self._cast.like_release_6 and self._now > self._began_at + REPAIR_INTERVAL
+        is_idle = self._now > self._began_at + REPAIR_INTERVAL
         if client.introduction is not None or (is_idle and self._random.randrange(IDLE_FACTOR)):
             return
         self._send(client, pack(PayloadKind.ROOT_DIGEST, [client.root]), _MEMBERSHIP)

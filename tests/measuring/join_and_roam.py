@@ -1,7 +1,7 @@
 """Measures how long a laptop behind NAT waits when it joins, changes its uplink, or gets its link back.
 
-In each round, each version has a new mesh: a public server, and a desktop and two laptops behind a NAT each. Each
-laptop moves only once, so that no backoff from an earlier move delays it.
+Each round has a new mesh: a public server, and a desktop and two laptops behind a NAT each. Each laptop moves only
+once, so that no backoff from an earlier move delays it.
 """
 
 from __future__ import annotations
@@ -17,10 +17,9 @@ from math import inf
 from scenarios.real.hosts import Host, World
 from scenarios.real.nat import RULES, Nat
 from tests.helpers.nodes import Node, all_at_once, form_mesh
-from tests.measuring.alternating import RELEASE, Samples, launchers
 from tests.measuring.degraded_paths import MESH, Site
 from tests.measuring.pairs import answered_pings
-from tests.measuring.release import released
+from tests.measuring.samples import Samples
 from tests.measuring.watching import seconds_until, wait_until
 
 JOIN, TO_LTE, ROUTE_MOVES, RETURN = ROWS = (
@@ -89,7 +88,7 @@ def _is_steady(answers: Sequence[float], since: float) -> bool:
 
 
 class Town:
-    """The mesh of one version. The laptops run, but have not joined yet."""
+    """The mesh of one round. The laptops run, but have not joined yet."""
 
     def __init__(self, site: Site) -> None:
         self._site = site
@@ -182,32 +181,22 @@ def _lte_route(laptop: Host) -> str:
 def measure(rounds: int) -> Iterator[tuple[str, str]]:
     """Raises `LocalError` at the end if a row could not be measured."""
     samples = Samples()
-    with released(RELEASE) as release:
-        for number in range(rounds):
-            with ExitStack() as worlds:
-                towns = {}
-                for version, launch in launchers(release, number).items():
-                    towns[version] = Town(Site(worlds.enter_context(World()), launch))
-                _run_round(towns, samples)
+    for _ in range(rounds):
+        with World() as world:
+            _run_round(Town(Site(world)), samples)
     for row in ROWS:
         yield from samples.medians(row, "{:.2f} s")
         yield from samples.maxima(row, "{:.2f} s")
     samples.check_complete()
 
 
-def _run_round(towns: dict[str, Town], samples: Samples) -> None:
-    for index, (row, commands) in enumerate(MOVES.items()):
-        for version, town in towns.items():
-            samples.take(JOIN, version, partial(town.join, town.laptops[index]))
-        for version, town in towns.items():
-            samples.take(row, version, partial(town.move, town.laptops[index], *commands))
+def _run_round(town: Town, samples: Samples) -> None:
+    for laptop, (row, commands) in zip(town.laptops, MOVES.items(), strict=True):
+        samples.take(JOIN, partial(town.join, laptop))
+        samples.take(row, partial(town.move, laptop, *commands))
     # The outages overlap to save time. The links come back one after another.
     with ExitStack() as outages:
-        returns = []
-        for index in range(len(MOVES)):
-            for version, town in towns.items():
-                come_back = outages.enter_context(town.offline(town.laptops[index]))
-                returns.append((version, come_back))
+        returns = [outages.enter_context(town.offline(laptop)) for laptop in town.laptops]
         time.sleep(OUTAGE)
-        for version, come_back in returns:
-            samples.take(RETURN, version, come_back)
+        for come_back in returns:
+            samples.take(RETURN, come_back)

@@ -43,11 +43,9 @@ PROGRAMS = Path(sys.executable).parent
 
 
 class Daemon:
-    """A `smeg-node` on a loopback address of its own, without WireGuard. `settings` are lines of its configuration,
-    and `programs` is the folder with its program."""
+    """A `smeg-node` on a loopback address of its own, without WireGuard. `settings` are configuration lines."""
 
-    def __init__(self, folder: Path, address: str, settings: str = "", programs: Path = PROGRAMS) -> None:
-        self._program = programs / "smeg-node"
+    def __init__(self, folder: Path, address: str, settings: str = "") -> None:
         folder.mkdir(mode=0o700)
         self.name, self.address, self.state = folder.name, address, folder / "state"
         self._config, self.socket = folder / "node.yaml", folder / "run" / "control.sock"
@@ -63,9 +61,7 @@ class Daemon:
 
     def start(self, processes: ExitStack) -> None:
         """Start the daemon, and wait until it answers. It is killed at the end of `processes`."""
-        # With a PYTHONPATH, the program of a release might import today's code.
-        variables = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
-        process = processes.enter_context(subprocess.Popen([self._program, "--config", self._config], env=variables))
+        process = processes.enter_context(subprocess.Popen([PROGRAMS / "smeg-node", "--config", self._config]))
         processes.callback(process.kill)
         self.pid = process.pid
         until(self._answers, f"{self.name} answers")

@@ -9,9 +9,8 @@ import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from ipaddress import IPv4Network
-from itertools import cycle
 from math import inf
 from pathlib import Path
 from random import Random
@@ -21,7 +20,6 @@ from scenarios.real.hosts import World
 from smeg.errors import LocalError
 from tests.helpers.nodes import Node
 from tests.measuring.processes import processes_of, processor_seconds, resident_mib
-from tests.measuring.release import checked_out, launcher, released
 from tests.measuring.watching import (
     PATIENCE,
     Prunes,
@@ -58,15 +56,15 @@ def _each[T](work: Callable[[Node], T], nodes: Iterable[Node], at_once: int) -> 
 
 
 class ManyDaemons:
-    """`patience` is the most seconds for all joins, and for each wait until the mesh has settled. The hosts take
-    turns to use the `launchers`. Raises `LocalError`."""
+    """`patience` is the most seconds for all joins, and for each wait until the mesh has settled. `launcher` is a
+    command that runs each daemon. Raises `LocalError`."""
 
     def __init__(
         self,
         world: World,
         count: int,
         patience: float,
-        launchers: Sequence[Sequence[str]] = ((),),
+        launcher: Sequence[str] = (),
         peer_priority: bool = False,
     ) -> None:
         if peer_priority and os.geteuid() != 0:
@@ -78,7 +76,7 @@ class ManyDaemons:
         self._peers = min(PEERS, count - 1)
         networks = zip(range(count), NETWORKS.subnets(new_prefix=28), strict=False)
         self.nodes = [self._make_node(number, network) for number, network in networks]
-        self._launchers = dict(zip(self.nodes, cycle(launchers), strict=False))
+        self._launcher = launcher
         self._by_name = {node.name: node for node in self.nodes}
         self.clients = self.nodes[self._peers :]
         self._with_priority = self.nodes[: self._peers] if peer_priority else []
@@ -99,7 +97,7 @@ class ManyDaemons:
         return Node(host, self._backend, heartBeatInterval=None, publicEndpoint=None, role="client")
 
     def launch(self, node: Node) -> None:
-        node.launch(*(WITH_PRIORITY if node in self._with_priority else ()), *self._launchers[node])
+        node.launch(*(WITH_PRIORITY if node in self._with_priority else ()), *self._launcher)
 
     def _give_tunnels_priority(self) -> None:
         """`wireguard-go` runs in a session of its own."""
@@ -247,30 +245,13 @@ class ManyDaemons:
         yield "tracebacks in all logs", str(sum(node.log().count("Traceback") for node in self.nodes))
 
 
-def measure(
-    count: int, seconds: int, launchers: Sequence[Sequence[str]] = ((),), peer_priority: bool = False
-) -> Figures:
+def measure(count: int, seconds: int, peer_priority: bool = False) -> Figures:
     """`seconds` is the most that all joins may take, and each wait until the mesh has settled."""
     with World() as world:
-        mesh = ManyDaemons(world, max(3, count), seconds, launchers, peer_priority)
+        mesh = ManyDaemons(world, max(3, count), seconds, peer_priority=peer_priority)
         yield from mesh.start()
         yield from mesh.watch("joining", mesh.join)
         if len(mesh.nodes) > 2:
             yield from mesh.watch("a peer loses power", mesh.kill_peer)
             yield from mesh.watch("all restart", mesh.restart)
         yield from mesh.ending()
-
-
-def measure_release(release: int, count: int, seconds: int, peer_priority: bool = False) -> Figures:
-    with released(release) as programs:
-        yield from measure(count, seconds, [launcher(programs)], peer_priority)
-
-
-def measure_mixed(count: int, seconds: int, checkout: Path | None = None, peer_priority: bool = False) -> Figures:
-    """The trial with daemons of release 5 and of release 4 or a checkout, and then with today's daemons among them."""
-    with ExitStack() as installed:
-        other = checked_out(checkout) if checkout else installed.enter_context(released(4))
-        older = [launcher(other), launcher(installed.enter_context(released(5)))]
-        for name, launchers in (("older releases", older), ("with today's", [*older, []])):
-            for figure, value in measure(count, seconds, launchers, peer_priority):
-                yield f"{name}: {figure}", value

@@ -16,10 +16,11 @@ from pathlib import Path
 from actors.host.check_times import TUNNELS_ONLY_CHECK_EVERY
 from scenarios.real.hosts import World
 from tests.helpers.nodes import Node
+from tests.measuring.checkouts import checked_out, compared
 from tests.measuring.many_daemons import MESH, PEERS, PING_SECONDS, TARGETS, Figures, ManyDaemons
 from tests.measuring.processes import processes_of, processor_seconds
-from tests.measuring.release import checked_out, compared, launcher
 from tests.measuring.watching import PATIENCE
+from tests.released.programs import launcher
 
 SETTLE = 40.0
 """Seconds after the joins until the hosts count as idle."""
@@ -34,7 +35,7 @@ def measure(clients: int, checkout: Path | None = None) -> Figures:
     versions, other = ((), launcher(checked_out(checkout))), checkout.absolute().name
     count = PEERS + max(clients, 2 * TARGETS + 1)
     with World() as one, World() as two, ThreadPoolExecutor() as threads:
-        meshes = [ManyDaemons(world, count, PATIENCE, [each]) for world, each in zip((one, two), versions, strict=True)]
+        meshes = [ManyDaemons(world, count, PATIENCE, each) for world, each in zip((one, two), versions, strict=True)]
         list(threads.map(_form, meshes))
         pairs = list(threads.map(_pairs, meshes))
         time.sleep(SETTLE)

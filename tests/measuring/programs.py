@@ -9,7 +9,7 @@ import json
 import re
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
@@ -59,10 +59,8 @@ class Smegmesh(Program):
     name = "smegmesh"
     tools = ()
 
-    def __init__(self, world: World, release: Mapping[str, str] | None = None) -> None:
-        """`release`: the environment in which the programs of a release are found, instead of today's."""
+    def __init__(self, world: World) -> None:
         super().__init__(world)
-        self._release = release
         self._token = ""
         self._addresses: dict[str, str] = {}
 
@@ -74,7 +72,7 @@ class Smegmesh(Program):
         self._uses = len(hosts)
 
     def start(self, host: Host) -> None:
-        self.daemons[host] = host.start(["smeg-node", "--config", "node.yaml"], env=self._release)
+        self.daemons[host] = host.start(["smeg-node", "--config", "node.yaml"])
         until = time.monotonic() + ANSWER
         while not _answers(host):
             if time.monotonic() > until or not self.daemons[host].running:

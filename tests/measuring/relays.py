@@ -1,4 +1,4 @@
-"""Measures TCP through one relay and through two, as a share of a direct path, and beside the last release.
+"""Measures TCP through one relay and through two, as a share of a direct path.
 
 Two peers relay for clients that cannot send UDP to each other. All are real daemons on a private network of this
 machine. Packets cross its links one by one, as on a wire, and the clients' interfaces join them again. The relays'
@@ -20,10 +20,8 @@ from smeg.edges.wireguard.relay_rules import SUSPENSION_MILLISECONDS
 from tests.helpers.nodes import daemon_answers
 from tests.measuring.pairs import PATIENCE, ask, received
 from tests.measuring.processes import processor_seconds, speed
-from tests.measuring.release import compared, released
 
 MESH = "relays"
-RELEASE = 7
 MAX_CLIENTS = 16
 TRANSFER_SECONDS = 3
 PINGS = 300
@@ -55,9 +53,9 @@ def join_packets(host: Host) -> None:
 class RelayedMesh:
     """`sender` and the two `near` clients have the same `relay`. The `far` client has the other one."""
 
-    def __init__(self, world: World, joining: bool, environment: Mapping[str, str] | None = None) -> None:
-        """`joining`: whether the relays join packets. `environment`: that of a release, instead of today's."""
-        self._world, self._environment = world, environment
+    def __init__(self, world: World, joining: bool) -> None:
+        """`joining`: whether the relays join packets."""
+        self._world = world
         self.daemons: dict[Host, Process] = {}
         self.peers = [world.host(name) for name in ("first", "second")]
         for peer in self.peers:
@@ -86,7 +84,7 @@ class RelayedMesh:
         host.run(["ip", "-6", "address", "flush", "dev", "eth0", "scope", "global"])
         settings = f"stateDir: /run/home/state\nbackend: {self._world.wireguard()}\nrole: {role}\n"
         (host.folder / "node.yaml").write_text(settings)
-        self.daemons[host] = host.start(["smeg-node", "--config", "node.yaml"], env=self._environment)
+        self.daemons[host] = host.start(["smeg-node", "--config", "node.yaml"])
         _wait(f"the daemon of {host.name}", lambda: daemon_answers(host))
         if host is self.peers[0]:
             ask(host, "new-mesh", name=MESH)
@@ -138,15 +136,9 @@ def _wait(what: str, is_there: Callable[[], object]) -> None:
         time.sleep(0.05)
 
 
-def _medians(today: RelayedMesh, before: RelayedMesh, rounds: int) -> dict[str, tuple[float, float]]:
-    """The two meshes take turns, so that other work on the machine slows both. Each goes first in every other round."""
-    samples: dict[RelayedMesh, dict[str, list[float]]] = {today: {}, before: {}}
-    for number in range(rounds):
-        order = (before, today) if number % 2 else (today, before)
-        for figures in zip(*(mesh.round() for mesh in order), strict=True):
-            for mesh, (name, value) in zip(order, figures, strict=True):
-                samples[mesh].setdefault(name, []).append(value)
-    return {name: (median(values), median(samples[before][name])) for name, values in samples[today].items()}
+def _medians(mesh: RelayedMesh, rounds: int) -> dict[str, float]:
+    samples = [dict(mesh.round()) for _ in range(rounds)]
+    return {name: median(each[name] for each in samples) for name in samples[0]}
 
 
 def measure(rounds: int) -> Iterator[tuple[str, str]]:
@@ -154,12 +146,10 @@ def measure(rounds: int) -> Iterator[tuple[str, str]]:
     with World() as world:
         program = ".".join(map(str, query_version(choose_program(DEFAULT_NAME)) or ()))
         yield "WireGuard", "in the kernel" if world.wireguard() == "kernel" else f"{DEFAULT_NAME} {program}"
-    with released(RELEASE) as environment:
-        for joining in (False, True):
-            with World() as world, World() as other_world:
-                meshes = RelayedMesh(world, joining), RelayedMesh(other_world, joining, environment)
-                figures = _medians(*meshes, rounds)
-            for name, (new, old) in figures.items():
-                share = f"{new / figures[DIRECT][0]:.0%} of direct; " if name in (ONE_RELAY, TWO_RELAYS) else ""
-                figure = compared(new, old, UNITS.get(name, "{:,.0f} Mbit/s"), RELEASE)
-                yield f"{'joined: ' if joining else ''}{name}", share + figure
+    for joining in (False, True):
+        with World() as world:
+            figures = _medians(RelayedMesh(world, joining), rounds)
+        for name, value in figures.items():
+            share = f"{value / figures[DIRECT]:.0%} of direct; " if name in (ONE_RELAY, TWO_RELAYS) else ""
+            figure = UNITS.get(name, "{:,.0f} Mbit/s").format(value)
+            yield f"{'joined: ' if joining else ''}{name}", share + figure

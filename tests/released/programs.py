@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import compileall
 import subprocess
 import sys
 import venv
@@ -53,3 +54,14 @@ def install(release: int, folder: Path) -> Environment:
 def python(release: Environment) -> str:
     """The interpreter that imports the modules of a release."""
     return f"{release['PATH'].partition(':')[0]}/python"
+
+
+def launcher(environment: Environment) -> list[str]:
+    """The command with which `Node.start` runs the daemon that this environment finds."""
+    return ["env", *(f"{name}={value}" for name, value in environment.items())]
+
+
+def compile_sources(sources: Path) -> None:
+    """Write the bytecode, as an installation does, so that no start of a program has to compile."""
+    for package in ("smeg", "actors"):
+        compileall.compile_dir(sources / package, quiet=1)

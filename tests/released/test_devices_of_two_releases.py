@@ -10,7 +10,6 @@ from tests.daemons.phones import Phone
 from tests.daemons.public_dns import PUBLIC_DNS, SITE, SITE_NAME, android_finds, linux_finds, start_public_dns
 from tests.helpers.many_devices import LISTED, with_many_devices
 from tests.helpers.nodes import Node, form_mesh, make_world, wait_for, wait_for_value, wait_until_all_alive
-from tests.measuring.release import launcher
 from tests.released import programs
 from tests.released.kept import NEWEST
 
@@ -19,7 +18,7 @@ pytestmark = pytest.mark.long
 
 @pytest.fixture(scope="module")
 def release(tmp_path_factory):
-    return launcher(programs.install(NEWEST, tmp_path_factory.mktemp("release")))
+    return programs.launcher(programs.install(NEWEST, tmp_path_factory.mktemp("release")))
 
 
 @pytest.fixture

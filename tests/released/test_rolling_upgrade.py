@@ -18,7 +18,6 @@ from tests.daemons.pings import Pings
 from tests.daemons.webhooks import Webhook, url
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, all_at_once, form_mesh, wait_for, wait_for_value, wait_until_all_alive
-from tests.measuring.release import launcher
 from tests.released import programs
 from tests.released.kept import NEWEST, VERSIONS
 
@@ -180,7 +179,7 @@ def settings(node):
 @pytest.mark.timeout(900)
 def test_an_upgrade_and_a_rollback_keep_the_tunnels_and_the_settings(world, tmp_path):
     need("curl")
-    mesh = Mesh(world, launcher(programs.install(NEWEST, tmp_path)))
+    mesh = Mesh(world, programs.launcher(programs.install(NEWEST, tmp_path)))
     hub, web, laptop, desktop, nas = mesh.nodes
     assert {row["version"] for row in hub.members(MESH).values()} == {OLD_VERSION}
     mesh.wait_until_exceptions_apply()

@@ -9,6 +9,7 @@ import sys
 from base64 import b64decode
 from contextlib import ExitStack
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 
 import pytest
@@ -19,9 +20,8 @@ from tests.daemons.pings import Pings
 from tests.daemons.unprivileged import Unprivileged, serve_name
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, control_socket, form_mesh, wait_for, wait_for_value
-from tests.measuring.release import launcher, released
 from tests.released.kept import NEWEST
-from tests.released.programs import python
+from tests.released.programs import SOURCES, compile_sources, install, launcher, python
 from tests.sso.provider import adapt_to_authlib
 from tests.sso.site import Site, Visitor
 
@@ -29,9 +29,13 @@ from tests.sso.site import Site, Visitor
 @pytest.fixture
 def release():
     need("go")
-    with released(NEWEST) as environment:
-        folder = Path(python(environment)).parents[1]
+    # Another user runs these programs, and cannot enter `tmp_path`.
+    with TemporaryDirectory(prefix="smeg-release-") as name:
+        folder = Path(name)
         folder.chmod(0o755)
+        environment = install(NEWEST, folder)
+        for sources in (folder / "source", SOURCES):
+            compile_sources(sources)
         argv = ["go", "build", "-o", folder / "bin/smeg-netstack", "."]
         source = folder / "source/smeg/edges/netstack/go"
         subprocess.run(argv, cwd=source, env={**os.environ, "CGO_ENABLED": "0"}, check=True)

@@ -6,7 +6,6 @@ import pytest
 
 from smeg import __version__
 from tests.helpers.nodes import Node, form_mesh, make_world, wait_for, wait_for_value, wait_until_all_alive
-from tests.measuring.release import launcher
 from tests.released import programs
 
 pytestmark = pytest.mark.long
@@ -16,7 +15,7 @@ MESH = "home"
 
 @pytest.fixture(scope="module")
 def release(tmp_path_factory):
-    return launcher(programs.install(UNSUPPORTED, tmp_path_factory.mktemp("release")))
+    return programs.launcher(programs.install(UNSUPPORTED, tmp_path_factory.mktemp("release")))
 
 
 @pytest.fixture

@@ -45,6 +45,11 @@ def test_with_two_peers_each_peer_has_all_clients() -> None:
 
 
 @pytest.mark.slow
+def test_the_cpu_time_of_status_is_measured() -> None:
+    assert re.fullmatch(r"[1-9]\d* ms", figures("--part", "status", "--size", "1")["CPU time of status"])
+
+
+@pytest.mark.slow
 def test_emulated_clients_join_and_die(world) -> None:
     trial = Trial(world, clients=5, newcomers=1)
     assert trial.start() < inf
