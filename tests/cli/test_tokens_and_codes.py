@@ -12,6 +12,7 @@ import orjson
 import pytest
 from click.testing import CliRunner
 
+from smeg import __version__
 from smeg.cli.main import main
 from smeg.errors import Problem
 from tests.cli.commands import LONG, MADE, TOKEN, process, read_terminal, run
@@ -64,6 +65,17 @@ def test_a_bad_domain_is_refused_before_joining(daemon: CannedDaemon, command: s
     result = run(daemon, command, TOKEN, "--accept-names", "corp.example", "--accept-names", domain)
     assert (result.exit_code, daemon.asked) == (2, [])
     assert "domain" in result.stderr
+
+
+@pytest.mark.parametrize("token", ["", " \n"])
+def test_up_with_an_empty_token_creates_no_mesh(daemon: CannedDaemon, monkeypatch, token: str) -> None:
+    monkeypatch.setenv("SMEG_TOKEN", token)
+    status = {"node": "n" * 52, "name": "job", "version": __version__, "meshes": [], "problems": [], "notes": []}
+    daemon.answers |= {"status": status, "list-meshes": {"meshes": []}}
+    result = run(daemon, "up", "--no-invite")
+    assert result.exit_code == 1
+    assert "SMEG_TOKEN is set, but empty" in result.stderr
+    assert "new-mesh" not in str(daemon.asked)
 
 
 def test_an_invitation_says_its_limits_and_how_to_cancel_it(daemon: CannedDaemon) -> None:

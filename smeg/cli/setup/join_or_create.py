@@ -201,11 +201,20 @@ def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float
         # Someone who runs the command again after an eviction expects the old mesh, not a new one.
         check_not_evicted(settings)
         # A daemon that systemd has started does not see the environment of this command.
-        if token := os.environ.get(TOKEN_VARIABLE, "").strip():
-            return join(settings, token, deadline)
+        if TOKEN_VARIABLE in os.environ:
+            return join(settings, _token_from_environment(), deadline)
         _check_no_damaged_mesh(settings)
     created = create_mesh(partial(settings.ask, timeout=JOIN_MESH.timeout_seconds), name or DEFAULT_MESH)
     return {"did": "made", **created, "left": []}
+
+
+def _token_from_environment() -> str:
+    """Raises `LocalError` if it is empty, which is what CI services make of a missing secret."""
+    token = os.environ[TOKEN_VARIABLE].strip()
+    if not token:
+        hint = "set it to a token from `smeg-cli invite`; to create a mesh, unset it or give --mesh NAME"
+        raise LocalError("bad-argument", f"{TOKEN_VARIABLE} is set, but empty", hint)
+    return token
 
 
 def existing_mesh(row: MeshRow, has_joined: bool) -> MeshSetup:
