@@ -26,9 +26,9 @@ ARG WIREGUARD
 WORKDIR /netstack
 COPY smeg/edges/netstack/go ./
 # smeg-netstack comes first: with a changed go.mod, the daemon would report it as outdated.
-RUN CGO_ENABLED=0 go build -trimpath -o /smeg-netstack . \
+RUN sh patched-go.sh build -o /smeg-netstack . \
  && if [ -n "${WIREGUARD}" ]; then go get "golang.zx2c4.com/wireguard@${WIREGUARD}"; fi \
- && CGO_ENABLED=0 go build -trimpath -o /wireguard golang.zx2c4.com/wireguard
+ && sh patched-go.sh build -o /wireguard golang.zx2c4.com/wireguard
 
 FROM ${BASE}
 RUN apt-get update \

@@ -32,7 +32,7 @@ releasing = -m smeg.edges.packaging.release --cache '$(BUILD)/cache'
 # $(call need,COMMAND:PACKAGE ...): install the packages of the commands that are missing, or say which they are.
 need = sh $(packaging)/needs.sh programs $(1) || exit
 need_go = command -v go >/dev/null || { echo 'Go 1.27 or later is missing: https://go.dev/dl' >&2; exit 1; }
-go = CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false' go -C smeg/edges/netstack/go
+go = sh smeg/edges/netstack/go/patched-go.sh
 # Without Go, the tests of userspace networking are left out.
 try_netstack = ! command -v go >/dev/null || make --silent netstack || echo 'Going on without smeg-netstack.'
 need_python = sh $(packaging)/needs.sh python $(PYTHON)

@@ -439,6 +439,7 @@ def test_two_active_firewalls_are_plural() -> None:
     assert finding.message.startswith("ufw and nftables are active, and ")
 
 
-def test_the_hint_for_a_slow_wireguard_go_avoids_world_writable_folders() -> None:
+def test_the_hint_for_a_slow_wireguard_go_builds_a_patched_one_outside_world_writable_folders() -> None:
     facts = replace(WELL, kernel_module=None, program="/bin/wireguard-go", slow_wireguard_go=("0.0.1", False))
-    assert "`GOBIN=/usr/local/bin go install golang.zx2c4.com/wireguard@latest`" in str(check_host(facts, CONFIG))
+    advice = "/go/patched-go.sh build -o /usr/local/bin/wireguard-go golang.zx2c4.com/wireguard`"
+    assert advice in str(check_host(facts, CONFIG))

@@ -1,5 +1,6 @@
 """An installation without the helper builds it from the source that it ships."""
 
+import os
 import shutil
 import subprocess
 import sys
@@ -40,6 +41,14 @@ def test_a_helper_prints_the_hash_of_the_source_that_it_was_built_from(tmp_path,
     assert building.is_outdated(program)
 
 
+@pytest.mark.long
+def test_a_helper_that_was_built_without_the_patch_is_outdated(tmp_path):
+    need("go")
+    argv = ["go", "build", "-trimpath", "-buildvcs=false", "-o", tmp_path / "plain"]
+    subprocess.run(argv, cwd=building.SOURCE, env={**os.environ, "CGO_ENABLED": "0"}, check=True)
+    assert building.is_outdated(str(tmp_path / "plain"))
+
+
 def script(path, text):
     path.parent.mkdir(exist_ok=True)
     path.write_text(f"#!/bin/sh\n{text}\n")
@@ -58,7 +67,9 @@ def outdated(request, tmp_path, monkeypatch):
 
 def test_an_outdated_helper_gives_way_to_a_new_build(outdated, tmp_path):
     current = script(tmp_path / "current", f"echo {building._source_hash()}")
-    script(tmp_path / "path/go", f'for output; do :; done; /bin/cp {current} "$output"')
+    conn = "vendor/golang.zx2c4.com/wireguard/conn"
+    vendor = f'[ "$1" = mod ] && mkdir -p {conn} && exec touch {conn}/bind_std.go'
+    script(tmp_path / "path/go", f'{vendor}\nfor output; do :; done; /bin/cp {current} "$output"')
     builds, warnings = [], []
     for _ in range(2):
         building.build_if_missing(builds.append, warnings.append)

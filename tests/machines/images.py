@@ -67,7 +67,7 @@ pack
 _GO = f"""{_DEBIAN}
 go_root=$1 go_mod=$2 go_sum=$3
 shift 3
-debian --variant=extract --include=dash
+debian --variant=extract --include=dash,coreutils,sed
 [ -e "$tree/bin" ] || ln -s usr/bin "$tree/bin"
 [ -e "$tree/lib" ] || ln -s usr/lib "$tree/lib"
 [ -e "$tree/lib64" ] || ln -s usr/lib64 "$tree/lib64"

@@ -6,12 +6,14 @@ the result is "unknown", not an error. These are pure functions.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Iterable
 
 from smeg.client.doctor.findings import Facts, Finding, State
 from smeg.client.doctor.port_check import check_ports, own_ports
 from smeg.config.configuration import Config
 from smeg.config.keys import MAX_MTU, MIN_MTU
+from smeg.edges.netstack.building import PATCHED_GO, SOURCE
 from smeg.errors import Problem
 from smeg.problems.clock_check import NTP_ADVICE
 from smeg.problems.daemon import STORE_FAILED
@@ -23,8 +25,9 @@ from smeg.wire.ports import in_words
 WIREGUARD_OVERHEAD = 80
 """The bytes that WireGuard adds to a packet over IPv6: 40 for IPv6, 8 for UDP and 32 of its own. Over IPv4 it is 60."""
 
-INSTALL_NEWEST = "GOBIN=/usr/local/bin go install golang.zx2c4.com/wireguard@latest"
-"""A command that installs the newest wireguard-go where smeg-node looks for it."""
+_BUILD_SCRIPT = shlex.quote(str(SOURCE / PATCHED_GO))
+INSTALL_NEWEST = f"sh {_BUILD_SCRIPT} build -o /usr/local/bin/wireguard-go golang.zx2c4.com/wireguard"
+"""A command that installs the patched wireguard-go where smeg-node looks for it. `go install` would lack the patch."""
 
 Check = Callable[[Facts, Config], Iterable[Finding]]
 

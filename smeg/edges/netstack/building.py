@@ -22,6 +22,8 @@ from smeg.problems.interfaces import NETSTACK_OUTDATED, NO_BACKEND
 from smeg.util.default_paths import cache_folder
 
 SOURCE = Path(__file__).with_name("go")
+PATCHED_GO = "patched-go.sh"
+"""The script in `SOURCE` that runs Go with a patched wireguard-go."""
 _ANSWER_SECONDS = 10.0
 
 
@@ -80,7 +82,8 @@ def _installed() -> list[str]:
 
 def _source_hash() -> str:
     """`go/source.go` computes the same hash."""
-    files = sorted((*SOURCE.glob("*.go"), SOURCE / "go.mod", SOURCE / "go.sum"))
+    code = set(SOURCE.glob("*.go")) - {SOURCE / "unpatched.go"}
+    files = sorted((*code, SOURCE / "go.mod", SOURCE / "go.sum", SOURCE / PATCHED_GO))
     return sha256(b"\0".join(file.read_bytes() for file in files)).hexdigest()[:12]
 
 
@@ -92,12 +95,14 @@ def _build_paths() -> list[Path]:
 
 
 def _build(go: str, program: Path) -> None:
-    environment = {**os.environ, "CGO_ENABLED": "0", "GOWORK": "off", "GOOS": "", "GOARCH": ""}
+    # The script needs the system's basic commands, whatever the caller's PATH is.
+    path = os.pathsep.join([*os.get_exec_path(), os.defpath])
+    environment = {**os.environ, "PATH": path, "GO": os.path.abspath(go), "GOOS": "", "GOARCH": ""}
     with store_errors(f"build {program}"):
         program.parent.mkdir(0o700, parents=True, exist_ok=True)
         with TemporaryDirectory(dir=program.parent) as work:
             built = Path(work, HELPER)
-            argv = go, "build", "-mod=readonly", "-trimpath", "-buildvcs=false", "-o", str(built)
+            argv = "sh", PATCHED_GO, "build", "-o", str(built)
             done = subprocess.run(argv, cwd=SOURCE, env=environment, capture_output=True, errors="replace")
             if done.returncode:
                 reason = done.stderr.strip().rpartition("\n")[2].strip()

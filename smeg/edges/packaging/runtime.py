@@ -46,16 +46,7 @@ def _build(tools: Tools, arch: Architecture, folder: Path) -> None:
         libraries = _copy_libraries(tools, conda, folder)
         tools.llvm("strip", "--strip-unneeded", python, *libraries, *folder.glob(f"{_STDLIB}/lib-dynload/*.so"))
         for name, source in (("wireguard-go", WIREGUARD), ("smeg-netstack", ".")):
-            tools.go(
-                "build",
-                "-trimpath",
-                "-buildvcs=false",
-                "-ldflags=-s -w",
-                "-o",
-                folder / "bin" / name,
-                source,
-                arch=arch,
-            )
+            tools.go_build(source, folder / "bin" / name, arch)
         parts = [
             *licences.conda_components(conda, {str(file.relative_to(folder)) for file in (python, *libraries)}),
             *licences.python_components(folder),

@@ -95,10 +95,13 @@ class Tools:
         """The C compiler whose output runs on `arch` with `GLIBC`."""
         return self.folder / f"bin/{arch.name}-conda-linux-gnu-gcc"
 
-    def go(self, *arguments: str | Path, arch: Architecture = BUILD_HOST, **environment: str) -> str:
-        toolchain = GO_LOCK.read_text().splitlines()[-1]
-        settings = {"CGO_ENABLED": "0", "GOTOOLCHAIN": toolchain, "GOROOT": "", "GOWORK": "off", "GOARCH": arch.go}
-        return run(self.folder / "bin/go", *arguments, cwd=GO_MODULE, **settings, **environment)
+    def go(self, *arguments: str | Path, **environment: str) -> str:
+        return run(self.folder / "bin/go", *arguments, cwd=GO_MODULE, **_go_settings(BUILD_HOST), **environment)
+
+    def go_build(self, package: str, program: Path, arch: Architecture) -> None:
+        """Build a stripped program with the patched wireguard-go. `program` must be absolute."""
+        command = ["sh", "patched-go.sh", "build", "-ldflags=-s -w", "-o", str(program), package]
+        run(*command, cwd=GO_MODULE, GO=str(self.folder / "bin/go"), **_go_settings(arch))
 
     def pip(self, *arguments: str | Path, **environment: str) -> str:
         command = [self.folder / "bin/uv", "--quiet", "pip", *arguments, "--python", self.python]
@@ -108,3 +111,8 @@ class Tools:
         # This file is the input, because it pins the version.
         built = self.cached("nfpm", [Path(__file__)], lambda to: self.go("install", _NFPM, GOBIN=str(to)))
         return built / "nfpm"
+
+
+def _go_settings(arch: Architecture) -> dict[str, str]:
+    toolchain = GO_LOCK.read_text().splitlines()[-1]
+    return {"CGO_ENABLED": "0", "GOTOOLCHAIN": toolchain, "GOROOT": "", "GOWORK": "off", "GOARCH": arch.go}

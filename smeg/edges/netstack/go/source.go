@@ -8,9 +8,9 @@ import (
 	"log"
 )
 
-// The program carries its source, so that every way of building it gives the same hash, without flags.
+// The program carries its source, so that every build with patched-go.sh gives the same hash, without flags.
 //
-//go:embed *.go go.mod go.sum
+//go:embed *.go go.mod go.sum patched-go.sh
 var source embed.FS
 
 // sourceHash lets smeg-node recognise a helper of another version. building.py computes the same hash.
