@@ -119,7 +119,7 @@ class Program(SectionedGroup):
         except Exception as error:
             # The hint needs the settings, and click has closed the context of the command.
             with click.Context(self, obj=settings):
-                _fail(error, _machine_format(words))
+                _fail(error, settings, _machine_format(words))
         sys.exit(status if isinstance(status, int) else 0)
 
 
@@ -134,8 +134,13 @@ def _machine_format(words: Sequence[str]) -> str | None:
     return None
 
 
-def _fail(error: Exception, machine_format: str | None) -> NoReturn:
+def _fail(error: Exception, settings: CliSettings, machine_format: str | None) -> NoReturn:
     problem, status = _problem_and_exit_status(error)
+    if problem.code in ("internal", "unknown-command"):
+        # Imported late: a command that succeeds does not need it.
+        from smeg.cli.older_daemon import older_daemon_problem
+
+        problem = older_daemon_problem(settings) or problem
     # If standard output has failed, another write could flush the rest of the buffered result.
     if machine_format is not None and not is_output_error(error):
         with suppress(OSError):

@@ -174,3 +174,10 @@ def test_subnets_and_the_internet_break_too(remaining: str, broken: list[tuple[s
     assert not proposal.mistakes
     current, proposed = (LogJudge(rules.access(entities), router) for rules in (NO_RULES, proposal.signed))
     assert [(row["to"], row["result"]) for row in current.broken_by(proposed, rows)] == broken
+
+
+@pytest.mark.parametrize(("source", "meant"), [("192.168.7.5/24", "192.168.7.0/24"), ("fd00::5/64", "fd00::/64")])
+def test_a_source_with_host_bits_is_refused_for_that_reason(desk: Desk, source: str, meant: str) -> None:
+    with pytest.raises(SmegError, match="has host bits") as refusal:
+        desk.rows(source=source)
+    assert meant in refusal.value.problem.hint

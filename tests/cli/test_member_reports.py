@@ -10,6 +10,7 @@ import pytest
 from smeg.cli.monitoring.member_reports import path_of_member, status_of_all, status_of_member
 from smeg.cli.settings import CliSettings
 from smeg.client.member_reports import REASONS, MemberReports
+from smeg.commands.member_report import MEMBER_REPORT
 from smeg.errors import LocalError, SmegError
 from smeg.paths.choice import Reason
 
@@ -24,7 +25,11 @@ class Desk(CliSettings):
         self.answers = answers
 
     def ask(self, call, /, timeout=0.0):
-        rows = {name: {"node": f"id-{name}", "name": name, "self": False, "tags": [name]} for name in self.answers}
+        rows = {
+            name: {"node": f"id-{name}", "name": name, "self": name == "desk", "tags": [name]} for name in self.answers
+        }
+        if call.name == MEMBER_REPORT.name:
+            return self.answers["desk"]
         if call.name == "members":
             return {"members": list(rows.values())}
         if call.name == "show":
@@ -86,9 +91,16 @@ def test_tags_choose_the_members_and_a_tag_that_nobody_has_is_an_error():
         status_of_all(desk, "home", ["typo"])
 
 
-def test_an_error_of_the_asking_machine_is_no_row():
+def test_a_machine_that_may_not_ask_prints_no_row(capsys, monkeypatch):
+    monkeypatch.setattr("smeg.client.questions.as_completed", iter)  # The answers arrive in the order of the members.
     with pytest.raises(SmegError):
-        status_of_all(Desk(pc="not-admin"), "home", ())
+        status_of_all(Desk(desk=HEALTHY, pc="not-an-admin"), "home", ())
+    assert capsys.readouterr().out == ""
+
+
+def test_the_asking_machine_has_a_row_too(capsys):
+    assert status_of_all(Desk(desk=HEALTHY, pc=HEALTHY), "home", ()) == 0
+    assert "2 healthy" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("as_json", [False, True])

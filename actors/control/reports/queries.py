@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from ipaddress import ip_interface
 from typing import Any
 
 from msgspec import Struct
@@ -284,9 +285,20 @@ def _connection_source(query: Query, arguments: connections.SourceRequest) -> co
         host = query.cache.lookup(query.wall, mesh).host(source)
     except LocalError:
         if (network := as_network(source)) is None:
+            _refuse_host_bits(source)
             raise
         return {"networks": [str(network)]}
     return {"networks": query.cache.rules(mesh, query.wall).networks_of(host.address)}
+
+
+def _refuse_host_bits(source: str) -> None:
+    """The user may mean the one address or its whole network, so neither is guessed."""
+    try:
+        interface = ip_interface(source)
+    except ValueError:
+        return
+    hint = f"write {interface.network} for the network, or {interface.ip} for the address"
+    raise LocalError("bad-argument", f"{interface} has host bits set", hint)
 
 
 @handles(connections.JUDGE_CONNECTIONS)

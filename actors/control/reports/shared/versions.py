@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import re
-from functools import lru_cache
-
-from smeg import __version__
 from smeg.documents.records import Record
+from smeg.util.program_versions import is_older_version
 from smeg.wire.versions import PROGRAM_VERSIONS, VERSION
 
 
@@ -16,10 +13,4 @@ def version_of(record: Record) -> str | None:
 
 
 def is_older_than_own(record: Record) -> bool:
-    return record.protocol < VERSION or (bool(record.version) and _parse(record.version) < _parse(__version__))
-
-
-@lru_cache(maxsize=64)
-def _parse(version: str) -> tuple[int, ...]:
-    """Major, minor and patch. A suffix such as `rc1` is ignored."""
-    return tuple(map(int, re.findall("[0-9]+", version)[:3]))
+    return record.protocol < VERSION or is_older_version(record.version)

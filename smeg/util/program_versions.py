@@ -1,0 +1,19 @@
+"""Compares a version of smegmesh with that of this process."""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+
+from smeg import __version__
+
+
+def is_older_version(version: str) -> bool:
+    """An empty version is unknown, and so not older."""
+    return bool(version) and _parse(version) < _parse(__version__)
+
+
+@lru_cache(maxsize=64)
+def _parse(version: str) -> tuple[int, ...]:
+    """Major, minor and patch. A suffix such as `rc1` is ignored."""
+    return tuple(map(int, re.findall("[0-9]+", version)[:3]))
