@@ -48,7 +48,7 @@ DATABASE_DAMAGED = ProblemKind(
     "database-damaged",
     Severity.PROBLEM,
     Scope.MESH,
-    "The database was damaged, and has lost some data about the mesh. This is shown for a day.",
+    "The database has lost data about the mesh within the last day.",
     DATABASE_DAMAGED_HINT,
 )
 DOCUMENTS_LOST = ProblemKind(
@@ -74,7 +74,7 @@ MESH_DAMAGED = ProblemKind(
     "mesh-damaged",
     Severity.PROBLEM,
     Scope.PRIVATE,
-    "A file of a mesh is damaged or missing, so the mesh is stopped and its interface is removed.",
+    "A mesh is stopped, because one of its files is damaged or missing.",
     "restore mesh.json and the name, or join again; its keys are still there",
     file="the mesh is stopped until you put the file back, restore a backup with `smeg-cli restore --replace FILE`, or "
     "join again. To give the mesh up, move {folder} elsewhere",
@@ -84,7 +84,7 @@ MESH_FORMAT_TOO_NEW = ProblemKind(
     "mesh-newer",
     Severity.PROBLEM,
     Scope.PRIVATE,
-    "A later version has written the folder of a mesh, and this version cannot read it.",
+    "A later version has written a mesh's folder, which this version cannot read.",
     "install the newer version again, or use another state folder",
 )
 KEY_FILE_DAMAGED = ProblemKind(
@@ -103,7 +103,7 @@ ADMIN_KEY_MISSING = ProblemKind(
     "admin-key-missing",
     Severity.NOTE,
     Scope.MESH,
-    "The key with which this node has created a mesh is no longer in its state folder.",
+    "The key with which this node has created a mesh is missing.",
     "put the file back, or restore a backup; or let another admin run `smeg-cli admin add` for this node",
 )
 RELOAD_FAILED = ProblemKind(
@@ -146,7 +146,7 @@ CONNECTIONS_FULL = ProblemKind(
     "connections-full",
     Severity.PROBLEM,
     Scope.MACHINE,
-    "The daemon has reached its limit of gossip connections, and more nodes want to connect.",
+    "More nodes want to connect than the limit of gossip connections allows.",
     "add peers to the mesh, so that each has fewer clients",
     files="raise the hard limit of open files for smeg-node to {limit}, and restart it",
 )
@@ -154,7 +154,7 @@ IDLE_CONNECTIONS = ProblemKind(
     "silent-connections",
     Severity.PROBLEM,
     Scope.PRIVATE,
-    "A host holds many connections to the gossip port without using them.",
+    "A host holds many idle connections to the gossip port.",
     "the oldest are closed, so other hosts can still connect; if you do not know that host, block it",
 )
 METRICS_UNUSABLE = ProblemKind(
@@ -183,7 +183,7 @@ ACTOR_DOWN = ProblemKind(
     "actor-down",
     Severity.PROBLEM,
     Scope.MACHINE,
-    "An actor of the daemon has failed, and waits for its restart.",
+    "An actor has failed, and waits for its restart.",
     "smeg-node restarts it automatically",
 )
 ACTOR_STUCK = ProblemKind(
@@ -198,7 +198,7 @@ CLOCK_DIFFERS = ProblemKind(
     "clock-differs",
     Severity.PROBLEM,
     Scope.MACHINE,
-    "The host's clock differs from the clocks of other members.",
+    "The host's clock differs from other members' clocks.",
     "set it with `sudo date -s '{correction} seconds'`; a service such as chrony or systemd-timesyncd keeps it "
     "synchronised",
     undecided="see which of the two is wrong, and set that one; a service such as chrony or systemd-timesyncd keeps "
@@ -208,7 +208,7 @@ HELPER_FAILED = ProblemKind(
     "helper-failed",
     Severity.PROBLEM,
     Scope.MACHINE,
-    "The privileged helper process has not carried out a request of the daemon.",
+    "A request to the privileged helper process has failed.",
     "run `smeg-cli service restart`",
 )
 OVERLOADED = ProblemKind(

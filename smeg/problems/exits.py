@@ -18,8 +18,7 @@ EXIT_NO_RESOLVER = ProblemKind(
     "exit-no-resolver",
     Severity.PROBLEM,
     Scope.MESH,
-    "For 10 s, the host's DNS servers have resolved no query that the node has forwarded for devices, or as an exit "
-    "node.",
+    "For 10 s, the host's DNS servers have resolved no query from devices or from users of this exit node.",
     "check the internet connection of this host, and the servers in its /etc/resolv.conf",
 )
 EXIT_NO_INTERNET = ProblemKind(
@@ -48,14 +47,14 @@ EXIT_DAEMON_DOWN = ProblemKind(
     "exit-daemon-down",
     Severity.PROBLEM,
     Scope.MESH,
-    "The daemon of the exit node in use is down, and no other exit node can answer DNS queries.",
+    "The exit node's daemon is down, and no other exit node can answer DNS queries.",
     "start smeg-node on {name}; to continue without an exit node, run `smeg-cli exit off`",
 )
 EXIT_LOOP = ProblemKind(
     "exit-loop",
     Severity.PROBLEM,
     Scope.MESH,
-    "This exit node is set to use other exit nodes that would send the traffic back to it.",
+    "This exit node uses others that would send the traffic back to it.",
     "on one of these exit nodes, choose another one with `smeg-cli exit use NODE`, or run `smeg-cli exit off`",
 )
 EXIT_UNAVAILABLE = ProblemKind(
@@ -72,7 +71,7 @@ EXIT_FORBIDDEN = ProblemKind(
     "exit-forbidden",
     Severity.PROBLEM,
     Scope.MESH,
-    "The access rules deny the host the internet, or DNS queries, through every exit node that it is set to use.",
+    "The access rules deny the host the internet, or DNS queries, through all of its exit nodes.",
     "an admin can add `{rule}` with `smeg-cli rules edit {mesh}`{way_out}",
     explains=(EXIT_UNAVAILABLE, EXIT_NO_RESOLVER),
     other_exit="choose an allowed exit node with `smeg-cli exit use {name}`{way_out}",
@@ -109,7 +108,7 @@ EXIT_PAUSED = ProblemKind(
     "exit-paused",
     Severity.NOTE,
     Scope.PRIVATE,
-    "Internet traffic leaves directly during the pause of `smeg-cli exit off --for TIME`.",
+    "Internet traffic leaves directly during `smeg-cli exit off --for TIME`.",
     "to end the pause now, run `smeg-cli exit use` as you did before",
 )
 EXIT_EXCEPTION_REFUSED = ProblemKind(

@@ -15,6 +15,6 @@ REACH_CONFLICT = ProblemKind(
     "reach-conflict",
     Severity.NOTE,
     Scope.MESH,
-    "One admin added a destination to a guest's reach while another admin removed it.",
+    "One admin added a destination to a guest's reach while another removed it.",
     "run `smeg-cli grant` or `smeg-cli revoke` with --owner and --reach for it once more",
 )

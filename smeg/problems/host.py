@@ -33,7 +33,7 @@ REFUSED_BY_SOURCE = ProblemKind(
     "refused-by-source",
     Severity.NOTE,
     Scope.PRIVATE,
-    "A routing rule keeps some machines behind the host from the meshes. This may be intended, as for a guest network.",
+    "A routing rule keeps some machines behind the host from the meshes, perhaps intentionally.",
     _REMOVE_HINT,
     throw=_EXEMPT_HINT,
 )
@@ -50,7 +50,7 @@ NO_DEFAULT_ROUTE = ProblemKind(
     "no-default-route",
     Severity.EXPLANATION,
     Scope.MACHINE,
-    "The host has no default route, and no route to the peers that were checked.",
+    "The host has no default route, and none to the checked peers.",
     "connect this host to its network, or restore its default route",
     explains=(*tunnels.CONNECTIVITY_SYMPTOMS, exits.EXIT_UNAVAILABLE),
 )
@@ -77,7 +77,7 @@ SHARES_DIVERTED = ProblemKind(
     "shares-diverted",
     Severity.PROBLEM,
     Scope.PRIVATE,
-    "A routing rule of another VPN takes the packets for shared subnets, and the daemon cannot override it.",
+    "Another VPN's routing rule takes the packets for shared subnets, and cannot be overridden.",
     "give that routing rule a fixed priority above 100, or turn {interface} off",
     explains=(MISROUTED,),
 )
@@ -141,7 +141,7 @@ FIREWALL_BLOCKS_MEMBERS = ProblemKind(
     "packet-filter",
     Severity.PROBLEM,
     Scope.MACHINE,
-    "The host's firewall blocks packets of members, and the daemon may not or cannot open the firewall.",
+    "The host's firewall blocks packets of members, and the daemon may not or cannot open it.",
     "allow them with `{commands}`",
 )
 _FIND_CHAIN_HINT = (
@@ -156,7 +156,7 @@ FORWARDING_DROPPED = ProblemKind(
     "forwarding-dropped",
     Severity.PROBLEM,
     Scope.MESH,
-    "Counters show that another firewall drops the packets that the host forwards for members.",
+    "Another firewall drops the packets that the host forwards for members.",
     _FIND_CHAIN_HINT,
     suspects=_SUSPECT_CHAINS_HINT,
 )
@@ -164,7 +164,7 @@ OWN_TRAFFIC_DROPPED = ProblemKind(
     "own-traffic-dropped",
     Severity.PROBLEM,
     Scope.MESH,
-    "Counters show that another firewall drops the packets that the host sends into the meshes, or the answers.",
+    "Another firewall drops the host's packets to the meshes, or the answers.",
     _FIND_CHAIN_HINT,
     suspects=_SUSPECT_CHAINS_HINT,
 )
@@ -172,7 +172,7 @@ INBOUND_DROPPED = ProblemKind(
     "members-dropped",
     Severity.NOTE,
     Scope.MESH,
-    "Counters show that another firewall drops the connections that members make to the host. This may be intended.",
+    "Another firewall drops connections from members to the host. This may be intended.",
     _FIND_CHAIN_HINT,
     suspects=_SUSPECT_CHAINS_HINT,
 )
@@ -186,7 +186,7 @@ TABLES_NOT_OWNED = ProblemKind(
     "tables-not-held",
     Severity.NOTE,
     Scope.MACHINE,
-    "A reload of the host's firewall would remove the nftables tables of smegmesh for a moment.",
+    "A reload of the host's firewall would briefly remove smegmesh's nftables tables.",
     "smeg-node tries again",
     unsupported="tables that survive a reload need Linux 5.12 and libnftables",
 )
@@ -194,8 +194,7 @@ SLOW_RELAY = nft_problem_kind(
     "slow-relay",
     Severity.NOTE,
     Scope.MESH,
-    "The daemon relays packets in userspace, which is slower, because the kernel could not be set up to do it, or "
-    "because tunnels keep failing when it does.",
+    "The daemon relays packets in userspace, which is slower, because relaying in the kernel has failed.",
     dropped="look for an egress filter that drops forwarded UDP packets, with `sudo nft list ruleset netdev` and "
     "`tc filter show dev INTERFACE egress`, here and on any other relay of these members; smeg-node tries the kernel "
     "again within about an hour",

@@ -10,7 +10,7 @@ NO_BACKEND = ProblemKind(
     "no-backend",
     Severity.PROBLEM,
     Scope.MACHINE,
-    "Neither the kernel nor a userspace implementation provides WireGuard.",
+    "No WireGuard implementation is available.",
     "install wireguard-go or boringtun, or set wireguardProgram; or, with `backend: auto`, use a kernel with WireGuard",
     tun="run `modprobe tun`; or give a container /dev/net/tun, as `smeg-cli manual docker` shows; "
     "`smeg-cli up --userspace` works without it",
@@ -23,7 +23,7 @@ NETSTACK_OUTDATED = ProblemKind(
     "netstack-outdated",
     Severity.NOTE,
     Scope.MACHINE,
-    "With userspace networking, the helper `smeg-netstack` was built for another version of smegmesh.",
+    "The helper `smeg-netstack` was built for another version of smegmesh.",
     "run `smeg-cli service restart`, which builds a new one with Go 1.27 or later; or install a release",
 )
 NO_PERMISSION = ProblemKind(
@@ -39,7 +39,7 @@ LISTEN_FAILED = ProblemKind(
     "listen-failed",
     Severity.PROBLEM,
     Scope.PRIVATE,
-    "With userspace networking, the port of the local proxy or of a forward cannot be opened.",
+    "With userspace networking, the proxy or a forward cannot open its port.",
     "free that port; or choose another socksPort or localForward, and run `smeg-cli reload`",
     privileged="without privileges, socksPort and localForward need a port from 1024 on",
 )
@@ -72,7 +72,7 @@ INTERFACE_TAKEN = ProblemKind(
     "interface-taken",
     Severity.PROBLEM,
     Scope.MESH,
-    "Another interface has the name of the mesh's interface.",
+    "The name of the mesh's interface is taken.",
     "give the other program's interface another name, or remove it: `ip link delete {interface}`",
     hung="if no other program needs that process, end it with `kill -KILL {pid}`",
 )
@@ -88,7 +88,7 @@ FALLBACK_PORT_USED = ProblemKind(
     "port-taken",
     Severity.NOTE,
     Scope.MESH,
-    "Another process has the mesh's UDP port, so the interface uses a different port.",
+    "Another process has the mesh's UDP port, so the interface uses a different one.",
     "open UDP port {port} in your firewall; or, if the mesh has had the other port before, stop that process (`ss "
     "-lunp` shows it) and restart smeg-node",
 )
@@ -104,14 +104,14 @@ INTERFACE_FAILED = ProblemKind(
     "device-failed",
     Severity.PROBLEM,
     Scope.MESH,
-    "The kernel has refused to change the interface, or to report its state.",
+    "The kernel has refused to change or read the interface.",
     "smeg-node tries again; `dmesg` may have the reason",
 )
 UAPI_GARBLED = ProblemKind(
     "uapi-garbled",
     Severity.PROBLEM,
     Scope.MESH,
-    "Userspace WireGuard has sent an answer that cannot be parsed.",
+    "Userspace WireGuard has sent a malformed answer.",
     "smeg-node tries again; if this lasts, install another version of the WireGuard program",
 )
 NO_POLICY_ROUTING = ProblemKind(
@@ -132,7 +132,7 @@ WIREGUARD_IS_ROOT = ProblemKind(
     "wireguard-is-root",
     Severity.NOTE,
     Scope.MACHINE,
-    "The daemon runs as its own user, but a wireguard-go from an earlier start still runs as root.",
+    "The daemon is unprivileged, but an earlier wireguard-go still runs as root.",
     "that ends at the next boot, or with `systemctl stop smeg-node && systemctl start smeg-node`, which interrupts the "
     "tunnels",
 )

@@ -32,14 +32,14 @@ CONTAINER_DNS_UNUSABLE = nft_problem_kind(
     "container-dns-unusable",
     Severity.PROBLEM,
     Scope.MESH,
-    "The node cannot answer the DNS queries of the host's containers.",
+    "The node cannot answer the DNS queries of containers.",
     port="`ss -lntup 'sport = {port}'` shows which process has that port",
 )
 CONTAINERS_NO_RESOLVER = ProblemKind(
     "containers-no-resolver",
     Severity.NOTE,
     Scope.PRIVATE,
-    "The host's DNS servers do not resolve the queries that the daemon forwards for containers.",
+    "The host's DNS servers do not resolve the queries of containers.",
     "check that this host resolves public names; if its DNS server is a container, give that container other "
     "upstream servers than {address}",
 )
@@ -85,7 +85,7 @@ MEMBER_RECORD_FULL = ProblemKind(
     "record-full",
     Severity.PROBLEM,
     Scope.MESH,
-    "The configured services do not fit into the node's member record.",
+    "The configured services do not fit into the node's record.",
     "announce fewer services",
 )
 NAME_SHARED = ProblemKind(
@@ -141,7 +141,7 @@ DOMAIN_NOT_ACCEPTED = ProblemKind(
     "names-not-accepted",
     Severity.NOTE,
     Scope.MESH,
-    "A mesh has DNS records in a custom domain that the host has not accepted.",
+    "The host has not accepted the domain of some DNS records.",
     "if you trust the admins of {mesh} with this domain, run `smeg-cli name accept {mesh} {domain}`",
 )
 NAMES_NEED_DNS = ProblemKind(
@@ -156,7 +156,7 @@ SPLIT_DNS_UNRESPONSIVE = ProblemKind(
     "office-dns-silent",
     Severity.NOTE,
     Scope.MESH,
-    "The DNS server of a forwarded domain has not answered for 30 s, although the mesh has a route to it.",
+    "The server of a split DNS domain has not answered for 30 s, although the mesh has a route to it.",
     "check that the server runs, and that the access rules and its firewall allow port {port}; a Pi-hole ignores "
     "members by default (choose 'Permit all origins'), and so does a dnsmasq that is limited to other interfaces",
 )
@@ -164,7 +164,7 @@ NAMES_NOT_FOUND = ProblemKind(
     "names-not-found",
     Severity.NOTE,
     Scope.PRIVATE,
-    "The daemon has looked up one of its names through the host's resolver, and did not get the right address.",
+    "The host's resolver does not return the right address for a mesh name.",
     "`smeg-cli manual dns` shows how to set up split DNS for each domain; single names also work with `hostsFile`",
     files="add `files` at the beginning of that line",
     dns="add `dns` to that line",
@@ -185,8 +185,7 @@ UPSTREAM_UNKNOWN = ProblemKind(
     "upstream-unknown",
     Severity.NOTE,
     Scope.PRIVATE,
-    "The host has accepted a domain, but the daemon does not know the upstream servers of its resolver. Set "
-    "`dnsUpstream`.",
+    "The host has accepted a domain, but its upstream DNS servers are unknown. Set `dnsUpstream`.",
     "write these servers into the configuration, as in `dnsUpstream: [192.168.1.1]`, and run `smeg-cli reload`",
 )
 SHORT_NAME_TAKEN = ProblemKind(

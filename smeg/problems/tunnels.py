@@ -69,7 +69,7 @@ ONLY_CLIENTS = ProblemKind(
     "only-clients",
     Severity.PROBLEM,
     Scope.MESH,
-    "All members are clients, so no member accepts connections.",
+    "All members are clients, so none accepts connections.",
     "on a host that others can reach, set `role: auto` and run `smeg-cli reload`",
 )
 ENDPOINT_INSIDE_MESH = ProblemKind(
@@ -93,7 +93,7 @@ RELAYS_CAN_READ = ProblemKind(
     "relays-can-read",
     Severity.NOTE,
     Scope.MESH,
-    "The packets of some members are not end-to-end encrypted, so their relays can read them.",
+    "Relays can read the packets of some members, which lack end-to-end encryption.",
     "install this version of smegmesh there, or evict these members",
     relay="install this version of smegmesh there, and give containers the capability NET_RAW",
 )
@@ -120,7 +120,7 @@ ISOLATED_PEER = ProblemKind(
     "alone",
     Severity.NOTE,
     Scope.MESH,
-    "The node is a peer, and no other member answers, not even a member that should always be there.",
+    "No other member answers this peer, not even one that should always be there.",
     "check the network connection of this host, and that the others are on; if they have new addresses, run "
     "`smeg-cli up` on an admin's machine, and on the others the command that it prints",
     explains=(names.SPLIT_DNS_UNRESPONSIVE,),
@@ -143,8 +143,7 @@ MEMBER_UNREACHABLE = ProblemKind(
     "not-reached",
     Severity.NOTE,
     Scope.MESH,
-    "A member is alive, but packets do not reach it. The member is a client, or a peer that is reached through a "
-    "relay.",
+    "A client or a relayed peer is alive, but packets do not reach it.",
     explains=(),
     **_DEAD_TUNNEL_REMEDIES,
 )

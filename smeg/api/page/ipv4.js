@@ -47,5 +47,5 @@ export function ipv4Setting(client, shares, id, changed) {
 function stateWords({ name, ipv4_for_all: isOn, ipv4_network: network }, need) {
   if (isOn) return `Every member of ${name} gets an IPv4 address in ${network}, beside its IPv6 address.`;
   if (need) return `The members of ${name} have IPv4 addresses in ${network} as long as ${need}.`;
-  return `Members of ${name} get IPv4 addresses only while a service, a device or a shared IPv4 subnet needs them.`;
+  return `Members of ${name} get IPv4 addresses only while a service, device, exit node or subnet needs them.`;
 }

@@ -49,7 +49,7 @@ def install(settings: CliSettings, api: bool) -> None:
 @click.command()
 @with_settings
 def restart(settings: CliSettings) -> None:
-    """Restart smeg-node, for example after an upgrade. No packet is lost."""
+    """Restart smeg-node, for example after an upgrade. The tunnels stay up."""
     if has_own_daemon():
         restart_daemon(settings)
         show_done(settings, {"restarted": True, "changed": True}, "smeg-node was restarted")
