@@ -623,7 +623,8 @@ def test_an_exit_is_used_with_local_names_and_paused(browser: Browser, real: tup
         page.get_by_text("203.0.113.0/24").wait_for()
         page.get_by_label("local network's DNS server").check()
         press(page, "Use on ada")
-        wait_for("the page has chosen again", lambda: ada.ask("exits")["local_names"], 20)
+        wait_for_message(page, "The internet traffic of ada goes through cy")
+        assert ada.ask("exits")["local_names"]
         assert ada.ask("exits")["exceptions"] == ["203.0.113.0/24"]
         press(page, "Stop using it")
         wait_for("it uses none", lambda: not ada.ask("exits")["uses"], 20)

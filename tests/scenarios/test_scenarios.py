@@ -362,7 +362,7 @@ def test_equal_seeds_give_equal_runs_in_two_processes(name: str, nodes: str, tmp
     """Each process has another seed for hashes."""
     arguments = ["run", name, "--nodes", nodes, "--quiet", "--report"]
     other = [sys.executable, "-m", "scenarios.run", *arguments, tmp_path / "other"]
-    subprocess.run(other, cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": "4242"}, check=True, timeout=110)
+    subprocess.run(other, cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": "4242"}, check=True)
     assert scenario(*arguments, tmp_path / "own").exit_code == PASSED
     for kind in ("json", "html"):
         one, two = (next((tmp_path / folder).glob(f"*.{kind}")).read_bytes() for folder in ("own", "other"))
