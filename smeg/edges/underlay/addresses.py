@@ -38,11 +38,19 @@ def local_addresses() -> tuple[str, ...]:
 
     For each family this is the source address of packets to the internet. If there is none, or if it belongs to a
     tunnel, these are the addresses of all interfaces. Addresses of tunnels and container bridges, and temporary or
-    deprecated ones, are used only if there are no others.
+    deprecated ones, are used only if there are no others. For the private addresses of tunnels and container bridges,
+    those of the other family count too: Tailscale gives an IPv6 address also to a host whose uplink has only IPv4.
     """
-    ipv4 = _publishable(ipv4_addresses(), _internet_source(socket.AF_INET))
-    ipv6 = _publishable(ipv6_addresses(), _internet_source(socket.AF_INET6))
-    return tuple(map(str, (*ipv4, *ipv6)))
+    ipv4, ipv6 = ipv4_addresses(), ipv6_addresses()
+    found = [
+        *_publishable(ipv4, _internet_source(socket.AF_INET)),
+        *_publishable(ipv6, _internet_source(socket.AF_INET6)),
+    ]
+    listed: _Listed = [*ipv4, *ipv6]
+    external = {each.address for each in listed if each.address in found and not is_internal(each.interface)}
+    internal = {each.address for each in listed} - external
+    reachable = [address for address in found if address not in internal or is_public(address)]
+    return tuple(map(str, reachable or found))
 
 
 def publishable_networks() -> LocalNetworks:
