@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from smeg.model.addressing.ipv4 import is_private
 from smeg.model.host_setup.host_plan import (
+    CGNAT,
     NOT_INTERNET,
     Address,
     HostFacts,
@@ -308,6 +309,7 @@ class Layout(Struct, frozen=True, dict=True):
             "served": self.served,
             "local": [*directly_connected, *self.shadowed_servers],
             "public_links": self.public_links,
+            "cgnat": [CGNAT],
             "not_internet": NOT_INTERNET,
             "private": self.exit_sources,
             "near": self.exit_exempt,

@@ -24,6 +24,7 @@
 | `@foreign_devices` | the `@exit_devices` that were added on another machine: by their peer, or by an admin |
 | `@not_internet`; `@closed_to_users` | special-purpose networks; those that this exit node's users may not reach |
 | `@direct_dns`; `@public_links` | DNS servers that bypass the exit node; connected public networks, which do not |
+| `@cgnat` | the address space of carrier-grade NAT (RFC 6598), which Tailscale uses |
 | `@excepted`; `@never_excepted` | the networks of `exit use --except`; the destinations that only a mesh reaches |
 | `@both_ways` | the subnets that this host shares in both directions |
 | `@containers`; `@lans` | the interfaces of containers and VMs; all others outside the meshes, including uplinks |
@@ -200,6 +201,10 @@ def _redirect_to_exit_dns(layout: Layout) -> Chains:
     they are routed to a second exit node, because the daemon of the one in use is down."""
     # If the address of a local DNS server is also in a shared subnet, WireGuard would take its queries there.
     servers = ["daddr @shared daddr @local"] if layout.sends_dns_to_exit else []
+    if layout.sends_dns_to_exit:
+        # Tailscale's DNS server has such an address, and its firewall drops them as sources on all other interfaces.
+        # The reply to a translated query gets its source back only after that filter.
+        servers.append("daddr @cgnat daddr != @shared")
     if any(mesh.has_dns_fallback for mesh in layout.meshes):
         servers.append("daddr != @meshes daddr != @shared" + ("" if layout.sends_dns_to_exit else " daddr != @near"))
     queries = [f"{each} daddr != @direct_dns {_QUERY} meta mark != {_DIRECT}" for each in servers]
