@@ -1,9 +1,8 @@
 """With real tunnels, in a mesh without rules, a guest reaches exactly her reach. Everybody else keeps everything."""
 
-from ipaddress import ip_address
-
 import pytest
 
+from tests.daemons.fetching import fetch
 from tests.daemons.lans import plug
 from tests.daemons.phones import Phone
 from tests.daemons.unprivileged import Unprivileged, serve_name
@@ -34,13 +33,6 @@ def start(world, *names):
 def addresses(admin, name):
     ipv4 = admin.ipv4_of(MESH, name)
     return [admin.members(MESH)[name]["address"], ipv4]
-
-
-def fetch(host, address):
-    """The page, or `refused` if the connection is rejected. A tunnel that does not work gives neither."""
-    url = f"http://[{address}]:8000/" if ip_address(address).version == 6 else f"http://{address}:8000/"
-    done = host.run(["curl", "-gsSvm2", "--noproxy", "*", url], check=False, timeout=GENEROUS)
-    return "refused" if "Connection refused" in done.stderr else done.stdout
 
 
 def pings(host, address):

@@ -1,23 +1,30 @@
-"""A mesh of the newest release, with an alert, a service and exit exceptions, upgrades host by host while pings flow.
-The member that has all three is rolled back and upgraded again.
+"""A mesh of the newest release, with a guest, a phone, a service, an alert and exit exceptions, upgrades host by host
+while pings flow. The member that has the last three is rolled back and upgraded again. After each step, every host
+connects to every other.
 
-`hub` is the admin and the exit node, and `web` a second peer. The clients `laptop` and `desktop` have no direct path,
-so a peer relays their packets. `nas` is there to go offline. `pytest -s` prints the pings that each step has lost.
+`hub` is the admin, the exit node and the peer of `phone`, and `web` a second peer. The clients `laptop` and `desktop`
+have no direct path, so a peer relays their packets. `visitor` is the guest. `nas` is there to go offline. `pytest -s`
+prints the pings that each step has lost.
 """
 
+import json
 import signal
 import sys
+from functools import partial
 from itertools import combinations
 
 import pytest
 
 from smeg import __version__
 from tests.daemons.emulated_internet import WEB_4, WEB_6, make_internet, route_to_internet
+from tests.daemons.fetching import PORT, fetch
 from tests.daemons.host_resolvers import sh
+from tests.daemons.phones import Phone
 from tests.daemons.pings import Pings
+from tests.daemons.unprivileged import serve_name
 from tests.daemons.webhooks import Webhook, url
 from tests.helpers.left_out import need
-from tests.helpers.nodes import Node, all_at_once, form_mesh, wait_for, wait_for_value, wait_until_all_alive
+from tests.helpers.nodes import GENEROUS, Node, all_at_once, form_mesh, wait_for, wait_for_value, wait_until_all_alive
 from tests.released import programs
 from tests.released.kept import NEWEST, VERSIONS
 
@@ -25,7 +32,29 @@ MESH = "home"
 OLD_VERSION = VERSIONS[NEWEST]
 EXCEPTED = (WEB_4, WEB_6)
 NOT_EXCEPTED = ("203.0.113.80", "2001:db8:81::80")
-SERVICE_PORT = 8000
+SERVICE_PORT = 8001
+RULES = f"""allow:
+  - {{from: [hub, laptop]}}
+  - {{from: non-guests, to: non-guests, ports: icmp}}
+  - {{from: non-guests, to: web, ports: {PORT}}}
+  - {{from: phone, to: desktop, ports: {PORT}}}
+  - {{from: web, to: phone, ports: {PORT}}}
+"""
+LATER_RULES = (f"{{from: all, to: laptop, ports: {PORT}}}", "{from: non-guests, to: site:wiki}")
+"""The first would stop the invitation of a guest, and the second needs the service."""
+GUEST = ("--owner=priya", "--lasts=30d", f"--reach=hub:{PORT}", "--reach=hub:icmp")
+ACCESS = {
+    "hub": {"web", "laptop", "desktop", "nas", "phone", "visitor"},
+    "laptop": {"hub", "web", "desktop", "nas", "phone", "visitor"},
+    "web": {"laptop", "phone"},
+    "desktop": {"web", "laptop"},
+    "nas": {"web", "laptop"},
+    "phone": {"web", "laptop", "desktop"},
+    "visitor": {"hub"},
+}
+"""Whom each host may reach on `PORT`."""
+OLD_ACCESS = ACCESS | {"visitor": {"hub", "laptop"}}
+"""While `laptop` runs 1.9.0, its `all` includes guests."""
 MAX_LOST_BY_RELAY_CHANGES = 20
 """A client may change its relay when either of them restarts, and each change needs a new handshake. These pings take
 2 s, whereas WireGuard by itself would repeat a handshake only after 5 s."""
@@ -49,6 +78,18 @@ def start_web_server(node):
     return node.host.start([sys.executable, "-IS", "-m", "http.server", "--bind", "0.0.0.0", str(SERVICE_PORT)])
 
 
+def first_answer(host, address, port=PORT):
+    """The page, or `refused`. Only a connection that gets neither is tried again."""
+    answers = []
+
+    def is_answered():
+        answers.append(fetch(host, address, port))
+        return bool(answers[-1])
+
+    wait_for(f"{address} answers {host.name}", is_answered, 20)
+    return answers[-1]
+
+
 def latest_handshake(node, other):
     """The Unix time of the latest handshake between the two, or 0."""
     key = other.host.run(["wg", "show", f"smeg-{MESH}", "public-key"]).stdout.strip()
@@ -66,15 +107,21 @@ class Mesh:
         roles = {"hub": "peer", "web": "peer", "laptop": "client", "desktop": "client", "nas": "client"}
         self.nodes = [Node(world.host(name), world.wireguard(), role=role) for name, role in roles.items()]
         self.hub, self.web, self.laptop, self.desktop, self.nas = self.nodes
+        self.visitor = Node(world.host("visitor"), world.wireguard(), role=None)
+        self.phone = Phone(world)
+        self._hosts = {each.host.name: each.host for each in (*self.nodes, self.visitor, self.phone)}
+        for host in self._hosts.values():
+            serve_name(host)
         for node in self.nodes:
             route_to_internet(world, node.host)
         for node, other in ((self.laptop, self.desktop), (self.desktop, self.laptop)):
             sh(node.host, "; ".join(f"ip route add unreachable {other.host.address(family)}" for family in (4, 6)))
 
-        all_at_once(lambda node=node: node.start(*release) for node in self.nodes)
+        all_at_once(lambda node=node: node.start(*release) for node in (*self.nodes, self.visitor))
         form_mesh(self.nodes, MESH)
         wait_until_all_alive(self.nodes, MESH)
         self.run_in_release(self.hub, "ipv4", "on")
+        self._add_phone_and_guest()
         self.run_in_release(self.hub, "exit", "offer")
         wait_for("the exit node is known", lambda: self.laptop.call("exits")["exits"] != [], 20)
         self.run_in_release(self.laptop, "exit", "use", "hub", *(f"--except={address}" for address in EXCEPTED))
@@ -82,14 +129,52 @@ class Mesh:
         """The pings by their sender, their receiver and its address. The receiver is None for the internet."""
         self._handshakes = self._latest_handshakes()
 
-    def run_in_release(self, node, *argv):
-        node.host.run([*self._release, "smeg-cli", *argv])
+    def run_in_release(self, node, *argv, **options):
+        return node.host.run([*self._release, "smeg-cli", *argv], timeout=GENEROUS, **options)
+
+    def _add_phone_and_guest(self):
+        made = json.loads(self.run_in_release(self.hub, "--json", "device", "add", "phone").stdout)
+        self.phone.up(made["configuration"])
+        self.run_in_release(self.hub, "rules", "apply", "-", "--yes", input=RULES)
+        invitation = json.loads(self.run_in_release(self.hub, "--json", "invite", *GUEST).stdout)
+        self.visitor.call("join-mesh", token=invitation["token"])
+        self._addresses = {"phone": (made["address"], made["ipv4"])}
+        for node in (*self.nodes, self.visitor):
+            self._addresses[node.name] = node.address(MESH), self.hub.ipv4_of(MESH, node.name)
+
+    def rules(self):
+        return self.hub.call("rules", mesh=MESH)["text"]
+
+    def add_rules_in_release(self, *rules):
+        text = self.rules() + "".join(f"  - {rule}\n" for rule in rules)
+        self.run_in_release(self.hub, "rules", "apply", "-", "--yes", input=text)
+
+        def are_enforced():
+            return self.run_in_release(self.hub, "rules", "status", check=False).returncode == 0
+
+        wait_for("all members enforce the rules", are_enforced, 30)
+
+    def check_access(self, step, access, offline=()):
+        """Connect from every host to both addresses of every other."""
+        names = [name for name in self._hosts if name not in offline]
+        expected, found = {}, {}
+
+        def connect_from(source):
+            for target in names:
+                if target == source:
+                    continue
+                for address in self._addresses[target]:
+                    expected[source, target, address] = target if target in access[source] else "refused"
+                    found[source, target, address] = first_answer(self._hosts[source], address)
+
+        all_at_once(partial(connect_from, name) for name in names)
+        assert found == expected, step
 
     def _start_pings(self):
         flows = [(self.laptop, None, address) for address in NOT_EXCEPTED]
-        for sender, receiver in combinations((self.laptop, self.desktop, self.web, self.hub), 2):
-            addresses = receiver.address(MESH), sender.ipv4_of(MESH, receiver.name)
-            flows += [(sender, receiver, address) for address in addresses]
+        pairs = combinations((self.laptop, self.desktop, self.web, self.hub), 2)
+        for sender, receiver in (*pairs, (self.phone, self.web), (self.visitor, self.hub)):
+            flows += [(sender, receiver, address) for address in self._addresses[receiver.name]]
         return {flow: self._answered_pings(flow) for flow in flows}
 
     def _answered_pings(self, flow):
@@ -100,7 +185,12 @@ class Mesh:
 
     def _latest_handshakes(self):
         """The Unix time of the latest handshake in the tunnel of each flow."""
-        return {flow: latest_handshake(flow[0], flow[1] or self.hub) for flow in self._flows}
+        handshakes = {}
+        for flow in self._flows:
+            sender, receiver, _ = flow
+            member = self.hub if sender is self.phone else sender
+            handshakes[flow] = latest_handshake(member, receiver or self.hub)
+        return handshakes
 
     def check_lost_pings(self, step):
         """Check the pings since the last call. A few may be lost, but only if they are relayed or at a rekeying."""
@@ -117,7 +207,7 @@ class Mesh:
             allowed = MAX_LOST_BY_RELAY_CHANGES if is_relayed else 0
             if after[flow] - before[flow] >= MIN_REKEY_INTERVAL:
                 allowed += MAX_LOST_BY_REKEYING
-            assert len(numbers) <= allowed, f"{step}: {sender.name} to {address}"
+            assert len(numbers) <= allowed, f"{step}: {sender.host.name} to {address}"
             if numbers:  # The next step must not count these again.
                 self._flows[flow].stop()
                 self._flows[flow] = self._answered_pings(flow)
@@ -177,20 +267,23 @@ def settings(node):
 @pytest.mark.long
 @pytest.mark.alone
 @pytest.mark.timeout(900)
-def test_an_upgrade_and_a_rollback_keep_the_tunnels_and_the_settings(world, tmp_path):
+def test_an_upgrade_and_a_rollback_keep_the_tunnels_the_access_and_the_settings(world, tmp_path):
     need("curl")
     mesh = Mesh(world, programs.launcher(programs.install(NEWEST, tmp_path)))
     hub, web, laptop, desktop, nas = mesh.nodes
     assert {row["version"] for row in hub.members(MESH).values()} == {OLD_VERSION}
     mesh.wait_until_exceptions_apply()
 
+    web_server = start_web_server(web)
+    mesh.run_in_release(hub, "name", "add", "wiki", "--served-by=web", f"--port={SERVICE_PORT}")
+    address = mesh.service()["address"]
+    mesh.add_rules_in_release(*LATER_RULES)
+    mesh.check_access("before", OLD_ACCESS)
+
     webhook = Webhook(mesh.internet)
     mesh.run_in_release(laptop, "notify", "add", url(NOT_EXCEPTED[0], "topic"), "--watch", "nas", "--after", "10s")
     nas.stop()
 
-    web_server = start_web_server(web)
-    mesh.run_in_release(hub, "name", "add", "wiki", "--served-by=web", f"--port={SERVICE_PORT}")
-    address = mesh.service()["address"]
     mesh.wait_until_served_by(web, address)
     start_web_server(laptop)
     providers = ("--served-by=web", "--served-by=laptop")
@@ -200,28 +293,40 @@ def test_an_upgrade_and_a_rollback_keep_the_tunnels_and_the_settings(world, tmp_
     wait_for("the alert counts as sent", lambda: settings(laptop)["webhooks"][0]["watched"][0]["reported"], 10)
     before = settings(laptop)
 
-    def wait_until_all_works():
+    def check_all_works(step, access):
         wait_for_value("the settings", lambda: settings(laptop), before, 20)
         mesh.wait_until_exceptions_apply()
         mesh.wait_for_healthy_providers(web, laptop)
+        mesh.check_access(step, access, offline=[nas.name])
+        for user in (desktop, mesh.phone):
+            assert first_answer(user.host, address, SERVICE_PORT) in ("web", "laptop"), step
+        assert fetch(mesh.visitor.host, address, SERVICE_PORT) not in ("web", "laptop"), step
 
-    for node in (desktop, hub, laptop, web):
+    for node in (desktop, hub, mesh.visitor):
         mesh.upgrade(node)
-        wait_until_all_works()
+        check_all_works(f"{node.name} is upgraded", OLD_ACCESS)
+    # The sender of alerts goes before the other provider.
+    for node in (laptop, web):
+        mesh.upgrade(node)
+        check_all_works(f"{node.name} is upgraded", ACCESS)
 
+    # The guide asks for this before a rollback, so that the guest does not regain `laptop`.
+    hub.cli("rules", "apply", "-", "--yes", input=mesh.rules().replace("from: all", "from: non-guests"))
+    wait_for_value("the rules of laptop", lambda: laptop.call("rules", mesh=MESH)["text"], mesh.rules(), 20)
     mesh.roll_back(laptop)
-    wait_until_all_works()
+    check_all_works("laptop is rolled back", ACCESS)
     web_server.kill9()
     mesh.wait_until_served_by(laptop, address)
     start_web_server(web)
     assert (laptop.problems(), webhook.alerts("topic")) == ([], [OUTAGE])
 
     mesh.upgrade(laptop)
-    wait_until_all_works()
+    check_all_works("laptop is upgraded again", ACCESS)
     # Only now has this daemon seen `nas` offline. After an earlier return, it would wait for `UNCONFIRMED_SECONDS`.
     nas.start()
     # `laptop` still knows that it has reported the outage, so it reports only the recovery.
     wait_for_value("the alerts", lambda: webhook.alerts("topic"), [OUTAGE, RECOVERY], 60)
     assert {row["version"] for row in laptop.members(MESH).values()} == {__version__}
     assert laptop.problems() == []
+    mesh.check_access("the end", ACCESS)
     mesh.check_lost_pings("the end")
