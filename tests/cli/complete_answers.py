@@ -34,7 +34,7 @@ def completed(hint: Any, value: Any = _ABSENT) -> Any:
     if origin in (Annotated, Union, UnionType):
         return completed(inner[0], value)
     if is_typeddict(hint) and (value is _ABSENT or isinstance(value, Mapping)):
-        fields = {} if value is _ABSENT else dict(value)
+        fields = dict(value) if isinstance(value, Mapping) else {}
         for name, field in fields_of(hint).items():
             is_always_sent = field.is_required and name in hint.__required_keys__
             if is_always_sent or name in fields:
