@@ -88,9 +88,18 @@ def test_answers_are_moved_except_on_the_member_that_shares_the_network(town) ->
     finds_the_office(town.gate, NAS)
 
 
+def move_phone(town, peer: Node) -> None:
+    """A new device cannot have the name of another, so the phone of an earlier test has to go first."""
+    for each in (town.vps, town.gate):
+        with suppress(LocalError):
+            each.call("delete-static", mesh="home", name="phone")
+    wait_for("the old phone is gone", lambda: not peer.call("members", mesh="home")["statics"], 20)
+    town.phone.scan(peer, "home")
+
+
 @pytest.mark.parametrize("peer", ["vps", "gate"])
 def test_a_phone_follows_its_peer(town, peer: str) -> None:
-    town.phone.scan(getattr(town, peer), "home")
+    move_phone(town, getattr(town, peer))
     finds_the_office(town.phone, town.moved)
     finds(town.phone, "wiki.example.org", town.moved)
     finds(town.phone, "vpn.example.org", PUBLIC)
@@ -110,9 +119,7 @@ def test_a_member_with_a_port_answers_for_a_silent_first_server_which_becomes_a_
     address = gate.ipv4_of("home", "vps")
     servers = "192.168.1.99", "--second", f"{address}:5353", "--site", "office"
     gate.ask("name", "forward", "lab.example.org", *servers)
-    with suppress(LocalError):
-        gate.call("delete-static", mesh="home", name="phone")
-    town.phone.scan(gate, "home")
+    move_phone(town, gate)
     for asker in (laptop, vps, town.phone):
         for transport in ("+notcp", "+tcp"):
             finds(asker, "nas.lab.example.org", town.moved, transport)
