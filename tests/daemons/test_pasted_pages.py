@@ -143,9 +143,8 @@ def test_a_machine_behind_nat_is_reached(world: World, alone: Machines) -> None:
 
 def test_devices_are_added_renewed_and_removed(world: World) -> None:
     machines, mac = Machines(world), Phone(world, "mac")
-    only_address = "ip address flush dev eth0 scope global; ip address add 203.0.113.7/24 dev eth0"
-    machines["server"].run(["sh", "-ec", only_address])
-    mac.nat.router.run(["ip", "address", "add", "203.0.113.21/24", "dev", "eth0"])
+    machines["server"].run(["ip", "address", "add", "203.0.113.7/32", "dev", "eth0"])
+    mac.nat.router.run(["ip", "route", "add", "203.0.113.7", "dev", "eth0"])
     machines.paste("server", "smeg-cli up --public-endpoint 203.0.113.7")
     with reading(machines, "phones#Add, renew and remove a device") as reader:
         reader.paste("server", "server")

@@ -44,3 +44,37 @@ func TestAnIPv6PacketReachesItsAddressAfterAnIPv4Packet(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplyComesFromTheAddressThatWasAsked(t *testing.T) {
+	bind := conn.NewStdNetBind()
+	receivers, port, err := bind.Open(0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer bind.Close()
+	// A connected socket accepts only replies from this address, which is not the default source on loopback.
+	client, err := net.DialUDP("udp4", nil, &net.UDPAddr{IP: net.IPv4(127, 0, 0, 2), Port: int(port)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if _, err := client.Write([]byte{1}); err != nil {
+		t.Fatal(err)
+	}
+
+	packets, senders := make([][]byte, bind.BatchSize()), make([]conn.Endpoint, bind.BatchSize())
+	for i := range packets {
+		packets[i] = make([]byte, 1500)
+	}
+	receiveIPv4 := receivers[0]
+	if _, err := receiveIPv4(packets, make([]int, len(packets)), senders); err != nil {
+		t.Fatal(err)
+	}
+	if err := bind.Send([][]byte{{2}}, senders[0]); err != nil {
+		t.Fatal(err)
+	}
+	client.SetReadDeadline(time.Now().Add(10 * time.Second))
+	if _, err := client.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+}
