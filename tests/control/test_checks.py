@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import errno
+import re
+import shlex
 import socket
 from collections.abc import Iterator
 from pathlib import Path
@@ -441,5 +443,7 @@ def test_two_active_firewalls_are_plural() -> None:
 
 def test_the_hint_for_a_slow_wireguard_go_builds_a_patched_one_outside_world_writable_folders() -> None:
     facts = replace(WELL, kernel_module=None, program="/bin/wireguard-go", slow_wireguard_go=("0.0.1", False))
-    advice = "/go/patched-go.sh build -o /usr/local/bin/wireguard-go golang.zx2c4.com/wireguard`"
-    assert advice in str(check_host(facts, CONFIG))
+    (command,) = re.findall("`(sh .*?)`", " ".join(finding.hint for finding in check_host(facts, CONFIG)))
+    _, script, *arguments = shlex.split(command)
+    assert Path(script).is_file()
+    assert arguments == ["build", "-o", "/usr/local/bin/wireguard-go", "golang.zx2c4.com/wireguard"]
