@@ -370,7 +370,8 @@ def describe(message: object) -> str:
     """A message as text that is the same in every process. Sets and maps are sorted, and secrets are left out."""
     if isinstance(message, FactsChanged):
         # Leave out the lazily derived values, and the members, which `MembersChanged` has.
-        return describe((message.facts.wall, message.facts.annexes, message.facts.settings))
+        facts, settings = message.facts, message.facts.settings
+        return describe((facts.wall, facts.annexes, settings.documents, settings.clock, settings.loss))
     if is_dataclass(message) and not isinstance(message, type):
         parts = ",".join(describe(getattr(message, item.name)) for item in fields(message) if item.repr)
         return f"{type(message).__name__}({parts})"
