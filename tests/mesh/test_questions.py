@@ -4,6 +4,7 @@ import pytest
 
 from actors.mesh.authority import Authority
 from actors.runtime.address import ActorKind
+from scenarios.simulated.host_probes import AssumedTunnels
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulated_host import SimulatedHost
 from smeg import messages as m
@@ -22,11 +23,15 @@ HEARTBEAT_SECONDS = 1
 REPORT = {"problems": [], "notes": [], "exits": [], "path": None}
 
 
+def without_pings(host):
+    return AssumedTunnels(host.assumed_interfaces, lambda *_: False)
+
+
 class Member(SimulatedHost):
     """Its console takes the Control actor's part. It gives its `answers` (None is lost), then `REPORT`."""
 
     def __init__(self, world, number):
-        super().__init__(world, number, f"host{number}", lambda *_: None, None)
+        super().__init__(world, number, f"host{number}", lambda *_: None, None, without_pings)
         self.answers, self.asked = [], 0
 
     def on_message(self, message):
