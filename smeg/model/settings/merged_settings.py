@@ -40,11 +40,9 @@ class MergedSettings:
         for key in changed_keys(self._documents, documents):
             outdated |= successor._reindex(key, self._documents.get(key), documents.get(key))
 
-        added = [name for name in outdated if name in successor._keys and name not in self._keys]
-        has_lost_names = len(successor._keys) < len(self._keys) + len(added)
-        if added or has_lost_names:
-            kept = [name for name in self._names if name in successor._keys] if has_lost_names else self._names
-            successor._names = sorted([*kept, *added])
+        has_other_names = any((name in successor._keys) != (name in self._keys) for name in outdated)
+        if has_other_names:
+            successor._names = sorted(successor._keys)
 
         removals = admin_removals(successor.other_documents.values())
         if clock != self._clock or removals != admin_removals(self.other_documents.values()):
