@@ -1,4 +1,4 @@
-"""What docs/guides/from-tailscale.md promises to somebody who runs both overlays, beside an imitation of Tailscale."""
+"""The promises of docs/guides/from-tailscale.md for running both overlays, beside an imitation of Tailscale."""
 
 from __future__ import annotations
 

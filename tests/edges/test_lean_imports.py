@@ -1,4 +1,4 @@
-"""What `drop_function_annotations` frees, and what it leaves. It changes a whole process, so each test starts one."""
+"""The annotations that `drop_function_annotations` frees. It changes a whole process, so each test starts one."""
 
 from __future__ import annotations
 

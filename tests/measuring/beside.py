@@ -109,7 +109,7 @@ def _idle(program: Program, hosts: Sequence[Host]) -> Figures:
     each = IDLE * len(hosts)
     yield "sent by an idle host", f"{(sum(map(sent_bytes, hosts)) - sent) / each:.0f} B/s"
     share = 100 * (sum(map(host_processor_seconds, hosts)) - used) / each
-    yield "processor time of an idle host", f"{share:.2f} % of a core"
+    yield "CPU time of an idle host", f"{share:.2f} % of a core"
     memory = sum(resident_mib(program.daemons[host].pid) for host in hosts) / len(hosts)
     yield "memory of the daemon", f"{memory:.0f} MiB"
 

@@ -1,4 +1,4 @@
-"""Measures the processor time that one join and one death cost a member, over all threads of its daemon.
+"""Measures the CPU time that one join and one death cost a member, over all threads of its daemon.
 
 Two real daemons are members of one mesh: a peer and a client. The other members exist only as documents, and
 `neighbours` emulates those that bring the news. The daemons plan their interfaces in memory.
@@ -244,5 +244,5 @@ def _is_resting(pid: int) -> bool:
 
 
 def _milliseconds(pid: int) -> float:
-    """The processor time of all threads. `/proc/PID/stat` counts only in steps of 10 ms."""
+    """The CPU time of all threads. `/proc/PID/stat` counts only in steps of 10 ms."""
     return sum(int(file.read_text().split()[0]) for file in Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e6

@@ -130,7 +130,7 @@ def _repeat[Result](trial: Callable[[], Result]) -> Iterator[Result]:
 
 def _idle(mesh: Mesh, hosts: int) -> list[tuple[str, str]]:
     counters: dict[tuple[str, str], Callable[[Host], float]] = {
-        ("processor time of an idle host", "{:.3%} of a core"): beside.host_processor_seconds,
+        ("CPU time of an idle host", "{:.3%} of a core"): beside.host_processor_seconds,
         ("wake-ups of an idle daemon", "{:.1f} a second"): mesh.wake_ups,
         ("sent by an idle host", "{:.0f} B/s"): beside.sent_bytes,
     }

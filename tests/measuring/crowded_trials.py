@@ -76,7 +76,7 @@ class Trial:
         return duration(time.monotonic() - began + seconds_until(lambda: node.pings(address), AFTERMATH))
 
     def dismiss_real_clients(self) -> None:
-        """So that they take no processor time from the next steps. They count as dead."""
+        """So that they take no CPU time from the next steps. They count as dead."""
         for node in self.real_clients:
             self.deaths[node.name] = time.time()
             self._world.run(["ip", "link", "set", node.host.link, "nomaster"])
@@ -107,9 +107,9 @@ def changing(clients: int, seconds: int) -> Figures:
             time.sleep(max(0.0, began + (change + 1) * CHANGE_EVERY - time.monotonic()))
             memory.append(resident_mib(trial.daemon.pid))
         took = time.monotonic() - began
-        yield "processor time of the peer", f"{(processor_seconds(trial.daemon.pid) - used) / took:.0%} of a core"
+        yield "CPU time of the peer", f"{(processor_seconds(trial.daemon.pid) - used) / took:.0%} of a core"
         share = (processor_seconds(trial.crowd.program.pid) - used_by_crowd) / took
-        yield "processor time of the emulated clients", f"{share:.0%} of a core"
+        yield "CPU time of the emulated clients", f"{share:.0%} of a core"
         course = ", ".join(f"{each:.0f}" for each in memory[:: max(1, changes // MEMORY_SAMPLES)])
         yield "memory of the peer, at even intervals", f"{course} MiB; at most {max(memory):.0f} MiB"
         living = trial.crowd.living + len(prunes)
@@ -158,7 +158,7 @@ def calm(clients: int, seconds: int) -> Figures:
         used = processor_seconds(trial.daemon.pid)
         time.sleep(seconds)
         share = (processor_seconds(trial.daemon.pid) - used) / seconds
-        yield "processor time", f"{share:.1%} of a core"
+        yield "CPU time", f"{share:.1%} of a core"
         yield "for each client and second", f"{1e6 * share / clients:.0f} µs"
         yield "memory", f"{resident_mib(trial.daemon.pid):.0f} MiB"
         yield "living members pruned", str(Prunes(trial.peer, {}, 0).false())

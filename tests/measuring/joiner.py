@@ -133,14 +133,14 @@ def measure(members: int) -> Iterator[tuple[str, str]]:
         joiner.ask("join-mesh", token=token)
         until(lambda: joiner.knows(members + 1), "the new daemon knows all members")
         yield "until a new daemon has verified all members", f"{time.monotonic() - began:.2f} s"
-        yield "processor time for that", f"{processor_seconds(joiner.pid) - used:.2f} s"
+        yield "CPU time for that", f"{processor_seconds(joiner.pid) - used:.2f} s"
         time.sleep(REST)
         joiner.check_alive(members + 1)
         used = processor_seconds(joiner.pid)
         time.sleep(IDLE)
         share = 100 * (processor_seconds(joiner.pid) - used) / IDLE
         joiner.check_alive(members + 1)
-        yield "processor time of an idle daemon", f"{share:.2f} % of a core"
+        yield "CPU time of an idle daemon", f"{share:.2f} % of a core"
         yield "memory of an idle daemon", f"{resident_mib(joiner.pid):.0f} MiB"
         for command in ("status", "members"):
             yield f"`smeg-cli {command}`", f"{_typed(joiner, command):.2f} s"

@@ -52,7 +52,7 @@ ACCESS = {
     "phone": {"web", "laptop", "desktop"},
     "visitor": {"hub"},
 }
-"""Whom each host may reach on `PORT`."""
+"""The hosts that each host may reach on `PORT`."""
 OLD_ACCESS = ACCESS | {"visitor": {"hub", "laptop"}}
 """While `laptop` runs 1.9.0, its `all` includes guests."""
 MAX_LOST_BY_RELAY_CHANGES = 20

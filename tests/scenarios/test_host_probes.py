@@ -28,7 +28,7 @@ def mesh_after(fault: a.Action, tunnels: str, pings: str = "yes") -> SimulatedTe
 
 
 def state_after(stage: SimulatedTestbed, seconds: float) -> str:
-    """What the first host thinks of the faulty one."""
+    """The state of the faulty host, as the first host sees it."""
     stage.run(seconds)
     (view,) = stage.hosts["peers-1"].mesh_views.values()
     key = stage.hosts["peers-3"].key
