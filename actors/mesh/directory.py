@@ -184,8 +184,10 @@ class MemberDirectory:
     def is_pruned(self, node: NodeKey) -> bool:
         return node in self._pruned
 
-    def all_members(self) -> dict[NodeKey, Member]:
+    def all_members(self) -> Mapping[NodeKey, Member]:
         """Including hidden and quarantined ones, and those whose access has expired."""
+        if not self.quarantined and not self.past_end:
+            return self.with_hidden
         return dict(chain(self.with_hidden.items(), self.quarantined.items(), self.past_end.items()))
 
     def absent(self) -> dict[NodeKey, Member]:

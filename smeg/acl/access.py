@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
+from typing import NamedTuple
 
 from msgspec import Struct
 
@@ -57,6 +58,21 @@ class ResolvedRule(Struct, frozen=True):
     """The exit nodes at which the rule holds (`exit_access.py`)."""
 
 
+class _Stated(NamedTuple):
+    """A rule as it was written, before `SAME_OWNER` has become one rule for each owner."""
+
+    rule: ResolvedRule
+    to_same_owner: bool = False
+
+    def expanded(self, owned: Iterable[Bitmap]) -> Iterator[ResolvedRule]:
+        """The rule itself, and those that follow from it for the owners whose machines are in `owned`."""
+        rule = self.rule
+        yield rule
+        for machines in owned if self.to_same_owner else ():
+            if rule.sources & machines:
+                yield ResolvedRule(rule.rule, rule.sources & machines, machines, rule.reach)
+
+
 class Access:
     """Resolves the names in the rules, lazily. If `rules` is None, the mesh is open. See `EffectiveRules`."""
 
@@ -84,28 +100,35 @@ class Access:
 
     @cached_property
     def resolved(self) -> tuple[ResolvedRule, ...]:
+        """There may be one for each owner, so prefer `rules_to`, `grants_from` and `resolved_reaches`."""
+        return tuple(each for stated in self._stated for each in stated.expanded(self._by_owner.values()))
+
+    @property
+    def resolved_reaches(self) -> list[ResolvedRule]:
+        """The rules from the guests' reach, without those for `SAME_OWNER`."""
+        return [each.rule for each in self._stated if each.rule.reach is not None]
+
+    @cached_property
+    def _stated(self) -> tuple[_Stated, ...]:
         if self.rules is None:
             allow_all = Rule(line=0, last=0, sources=(ALL,), destinations=(ALL,))
-            return (ResolvedRule(allow_all, self.initiators & ~self.guests, self.all_entities),)
+            return (_Stated(ResolvedRule(allow_all, self.initiators & ~self.guests, self.all_entities)),)
         has_same_owner = SAME_OWNER in self.rules.lines
-        of_acl = (each for rule in self.rules.allow for each in self._resolve_rule(rule, has_same_owner))
-        return (*of_acl, *self._resolve_reaches())
+        of_acl = (self._resolve_rule(rule, has_same_owner) for rule in self.rules.allow)
+        return (*filter(None, of_acl), *self._resolve_reaches())
 
-    def _resolve_rule(self, rule: Rule, has_same_owner: bool) -> Iterator[ResolvedRule]:
-        """The rule itself and, if it leads to `SAME_OWNER`, one more for the machines of each owner."""
+    def _resolve_rule(self, rule: Rule, has_same_owner: bool) -> _Stated | None:
+        """None if the rule holds only at other exit nodes."""
         sources = self.sources(*rule.sources) & self.initiators
         if rule.is_default:
             sources &= ~self.guests  # A bridged prefix may equal a guest's subnet, but no admin has named that.
         exits = self.bitmap(*rule.via) if rule.via else ANY_EXIT
         if rule.via and not exits & self._exits:
-            return
-        yield ResolvedRule(rule, sources, self.bitmap(*rule.destinations), exits=exits)
-        if has_same_owner and SAME_OWNER in self.leaves(rule.destinations):
-            for machines in self._by_owner.values():
-                if sources & machines:
-                    yield ResolvedRule(rule, sources & machines, machines)
+            return None
+        resolved = ResolvedRule(rule, sources, self.bitmap(*rule.destinations), exits=exits)
+        return _Stated(resolved, to_same_owner=has_same_owner and SAME_OWNER in self.leaves(rule.destinations))
 
-    def _resolve_reaches(self) -> Iterator[ResolvedRule]:
+    def _resolve_reaches(self) -> Iterator[_Stated]:
         """One rule for each item. People who have the same item share it."""
         machines: defaultdict[ReachItem, Bitmap] = defaultdict(int)
         for owner, items in self.reaches.items():
@@ -118,10 +141,8 @@ class Access:
             with suppress(ValueError):  # A port that only a later release can read allows nothing.
                 services = read_service(item.port) if item.port else EVERYTHING
                 rule = Rule(line=0, last=0, sources=(), destinations=(item.destination,), services=services)
-                yield ResolvedRule(rule, sources, self._reached_by(item) & ~withheld, item)
-                if not item.ids and SAME_OWNER in self.leaves(rule.destinations):
-                    own = (each for each in self._by_owner.values() if sources & each)
-                    yield from (ResolvedRule(rule, sources & each, each, item) for each in own)
+                resolved = ResolvedRule(rule, sources, self._reached_by(item) & ~withheld, item)
+                yield _Stated(resolved, to_same_owner=not item.ids and SAME_OWNER in self.leaves(rule.destinations))
 
     def _reached_by(self, item: ReachItem) -> Bitmap:
         """The item has its own ids, so the names that the ACL binds do not apply."""
@@ -336,23 +357,33 @@ class Access:
 
     def rules_to(self, destination: int) -> Iterator[ResolvedRule]:
         """The rules that let anybody reach the entity with this index, in the order of the file."""
-        rules = (self.resolved[number] for number in self._by_destination.candidates(destination))
+        rules = self._candidates(self._by_destination, destination)
         return (each for each in rules if each.destinations & (1 << destination))
 
     def grants_to(self, destination: int) -> list[Grant]:
         return [(each.sources, each.rule.services) for each in self.rules_to(destination)]
 
     def grants_from(self, source: int) -> list[Grant]:
-        rules = (self.resolved[number] for number in self._by_source.candidates(source))
+        rules = self._candidates(self._by_source, source)
         return [(each.destinations, each.rule.services) for each in rules if each.sources & (1 << source)]
+
+    def _candidates(self, index: _RuleIndex, entity: int) -> Iterator[ResolvedRule]:
+        """The part of `resolved` that may have this entity on the side of the `index`."""
+        owner = min(filter(self._by_owner.__contains__, _tag_labels(self.entities[entity])), default=None)
+        owned = [self._by_owner[owner]] if owner else []
+        return (each for number in index.candidates(entity) for each in self._stated[number].expanded(owned))
 
     @cached_property
     def _by_destination(self) -> _RuleIndex:
-        return _RuleIndex(each.destinations for each in self.resolved)
+        return _RuleIndex(self.all_entities if each.to_same_owner else each.rule.destinations for each in self._stated)
 
     @cached_property
     def _by_source(self) -> _RuleIndex:
-        return _RuleIndex(each.sources for each in self.resolved)
+        return _RuleIndex(each.rule.sources for each in self._stated)
+
+
+def _tag_labels(entity: Entity) -> Iterator[str]:
+    return (f"tag:{tag}" for tag in entity.tags)
 
 
 class _RuleIndex:

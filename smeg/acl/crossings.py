@@ -71,6 +71,6 @@ def named_prefixes(access: Access, rule: ResolvedRule) -> list[Network]:
 
 def _grants(access: Access) -> Iterator[tuple[Network, Grant]]:
     """Each prefix in a reach, with the guests who have it and the services."""
-    for each in access.resolved:
-        if each.reach is not None and each.sources:
+    for each in access.resolved_reaches:
+        if each.sources:
             yield from ((prefix, (each.sources, each.rule.services)) for prefix in named_prefixes(access, each))

@@ -70,7 +70,8 @@ def list_owned(ask: Ask, mesh: str) -> OwnedMachines:
 def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
     """`owner` is a name or an id. Raises `LocalError` unless exactly one person has it."""
     name = label_or_text(owner.removeprefix("user:"))
-    listed = list_owned(ask, mesh)
+    listed = ask(OWNED_MACHINES({"mesh": mesh, "called": name, "departed": True, "tokens": True}))
+    # `called` only saves work. These rows are evicted, so none may be there because a daemon has ignored it.
     machines = [row for row in listed["machines"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
     tokens = [row for row in listed["tokens"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
     roles = [row for row in listed["admin_roles"] if is_called(Owner(row["owner_id"], row["owner"]), name)]

@@ -9,6 +9,8 @@ from smeg.commands.values import Changed, Constraints, InMesh, ProblemRow
 class OwnedMachinesRequest(InMesh):
     owner: NotRequired[str]
     """An owner's id. Default: all owners."""
+    called: NotRequired[str]
+    """An owner's name or id. It selects all people who have it."""
     departed: NotRequired[bool]
     """Whether to include the nodes that have left, and the devices that no peer serves."""
     tokens: NotRequired[bool]

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
+from statistics import median
 from subprocess import CompletedProcess
 
 from scenarios.real.hosts import World
@@ -40,6 +41,11 @@ class Command:
     arguments: str
     request: str
     body: Mapping[str, object] | None = None
+
+    @property
+    def repeats(self) -> int:
+        """A change can be made only once."""
+        return 3 if self.request.startswith("GET") else 1
 
 
 def commands(rules: str) -> list[Command]:
@@ -185,14 +191,14 @@ def measure_company(machines: int, scale: int, checkout: Path | None) -> Iterato
         for command in commands(company.rules(machines, scale, port=8443)):
             for way, run in (("command line", Admin.by_command_line), ("API", Admin.by_api)):
                 figure = f"{setting}: `{command.name}` by {way}"
-                today = run(admins[0], command)
+                today = median(run(admins[0], command) for _ in range(command.repeats))
                 if checkout is None:
-                    yield figure, f"{today:.2f} s"
+                    yield figure, f"{today:.3f} s"
                     continue
                 other = checkout.absolute().name
                 try:
-                    before = run(admins[1], command)
+                    before = median(run(admins[1], command) for _ in range(command.repeats))
                 except LocalError as error:  # It may lack the command.
-                    yield figure, f"{today:.2f} s; {other}: {error.problem.message.partition('\n')[0][:100]}"
+                    yield figure, f"{today:.3f} s; {other}: {error.problem.message.partition('\n')[0][:100]}"
                 else:
-                    yield figure, compared(today, before, "{:.2f} s", other)
+                    yield figure, compared(today, before, "{:.3f} s", other)

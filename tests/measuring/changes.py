@@ -36,6 +36,7 @@ from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.util.replacing import replace
 from tests.measuring.joiner import MESH, Daemon, until
 from tests.measuring.neighbours import Neighbours, Person
+from tests.measuring.processes import processor_seconds
 
 SIZES = (300, 3000, 10_000)
 CHANGES = 7
@@ -227,12 +228,12 @@ def _windows(
     """For each change, the seconds until all daemons have dealt with it, and the milliseconds that each has used."""
     windows = []
     for change in changes:
-        began, before = time.monotonic(), {daemon: _milliseconds(daemon.pid) for daemon in daemons}
+        began, before = time.monotonic(), {daemon: processor_seconds(daemon.pid) for daemon in daemons}
         change()
         time.sleep(max(0.0, began + WINDOW_SECONDS - time.monotonic()))
         for daemon in daemons:
             until(partial(_is_resting, daemon.pid), f"{daemon.name} rests")
-        used = {daemon: _milliseconds(daemon.pid) - before[daemon] for daemon in daemons}
+        used = {daemon: 1000 * (processor_seconds(daemon.pid) - before[daemon]) for daemon in daemons}
         windows.append((time.monotonic() - began, used))
     return windows
 
@@ -241,8 +242,3 @@ def _is_resting(pid: int) -> bool:
     """Whether no thread runs, or waits for a processor."""
     states = (file.read_text().rpartition(") ")[2][0] for file in Path(f"/proc/{pid}/task").glob("*/stat"))
     return "R" not in states
-
-
-def _milliseconds(pid: int) -> float:
-    """The CPU time of all threads. `/proc/PID/stat` counts only in steps of 10 ms."""
-    return sum(int(file.read_text().split()[0]) for file in Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e6

@@ -86,7 +86,7 @@ class Mesh:
         total = 0.0
         for node in self.nodes.values():
             for pid in processes_of(node.host):
-                with suppress(FileNotFoundError, ProcessLookupError):  # It may have ended meanwhile.
+                with suppress(OSError):  # It may have ended meanwhile.
                     if Path(f"/proc/{pid}/comm").read_text().strip() != IPERF:
                         total += processor_seconds(pid)
         return total

@@ -18,10 +18,13 @@ LIMIT = 30.0
 
 
 def processor_seconds(pid: int, with_children: bool = False) -> float:
-    """The CPU time of all threads, and optionally of ended child processes. Raises `FileNotFoundError` if there is no
-    such process."""
+    """The CPU time of all threads, and optionally of ended child processes. Raises `OSError` if there is no such
+    process."""
+    own = time.clock_gettime(~pid << 3 | 2)  # The id of clock_getcpuclockid(3). `/proc` counts in steps of 10 ms.
+    if not with_children:
+        return own
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()
-    return sum(map(int, fields[11 : 15 if with_children else 13])) / os.sysconf("SC_CLK_TCK")
+    return own + sum(map(int, fields[13:15])) / os.sysconf("SC_CLK_TCK")
 
 
 def is_runnable(pid: int) -> bool:

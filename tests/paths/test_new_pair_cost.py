@@ -68,4 +68,6 @@ def test_the_paths_that_are_not_looked_at_again_are_unchanged(monkeypatch) -> No
     stage.internet.blocked.add(frozenset(("home-1", "home-2")))
     stage.hosts[stage.relay("phone-1")].lose_power()
     talk(stage, pairs, 8.0)
+    stage.hosts["home-2"].lose_power()
+    stage.run(30.0)
     assert max(sizes) == len(stage.hosts) - 1

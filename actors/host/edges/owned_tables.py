@@ -12,12 +12,14 @@ import subprocess
 import sys
 import threading
 from contextlib import suppress
+from functools import partial
 
 from actors.host.confinement import CONFINING_CHAIN
 from actors.host.edges import table_holder
 from actors.host.edges.orphaned_holders import find_orphans, kill_orphan
 from actors.host.packet_path import EXIT_CHAINS
 from smeg.acl.nft_table import TARGETS_CHAIN
+from smeg.edges.firewalls.foreign_changes import own_transaction
 from smeg.edges.system.interfaces import MESH_PREFIX, mesh_interfaces
 from smeg.edges.system.other_process import OtherProcess
 from smeg.model.host_setup.host_plan import Filter
@@ -95,7 +97,7 @@ class OwnedTables:
         table = table_holder.copy_name(name, holder.pid)
         removal = f"delete table inet {table}\n" if current is not None else ""
         if wanted is not None:
-            error = holder.load(table, current, wanted, removal)
+            error = own_transaction(partial(holder.load, table, current, wanted, removal))
             if not error:
                 self._loaded[name] = wanted
                 return

@@ -150,10 +150,10 @@ def _find_target(directory: MemberDirectory, name: str, node: NodeKey, may_be_go
     """The node to evict. None if only its admin role is left, or with `may_be_gone` only nodes that it had
     admitted. Raises `LocalError`."""
     check_not_self(directory, node)
-    nodes = _all_nodes(directory.inventory)
-    if node not in nodes:
-        is_admin = node in directory.inventory.admin_roles
-        if is_admin or (may_be_gone and admitted_by(nodes, node)):
+    inventory = directory.inventory
+    if node not in inventory.nodes:
+        is_admin = node in inventory.admin_roles
+        if is_admin or (may_be_gone and admitted_by(_all_nodes(inventory), node)):
             return None
     return as_known_node(directory, name, node)
 

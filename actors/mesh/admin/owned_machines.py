@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import cache, partial
 
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import MeshContext
+from actors.mesh.directory import MemberDirectory
 from smeg.acl.reach_binding import voided_reaches
 from smeg.commands.owners import (
     OWNED_MACHINES,
@@ -20,24 +22,33 @@ from smeg.commands.owners import (
 )
 from smeg.crdt.inventory import DeviceEntry, Entry, Inventory, NodeEntry
 from smeg.documents.addresses import node_id
-from smeg.model.settings.owners import owners_of
+from smeg.documents.records import Member
+from smeg.model.settings.owners import Owner, is_called, owners_of
 from smeg.model.settings.reaches import as_texts
 
 
 @handles(OWNED_MACHINES)
 def owned_machines(context: MeshContext, arguments: OwnedMachinesRequest) -> Change[OwnedMachines]:
     inventory = context.inventory
-    wanted = arguments.get("owner")
-    rows = _rows(context, wanted, arguments.get("departed", False))
+    is_wanted = partial(_is_wanted, arguments)
+
+    def wanted[R: (OwnedRole, OwnedReach, OwnedToken)](rows: Iterable[R]) -> list[R]:
+        return [row for row in rows if is_wanted(Owner(row["owner_id"], row["owner"]))]
+
+    rows = _machine_rows(context, is_wanted, with_departed=arguments.get("departed", False))
     machines = sorted(rows, key=lambda row: (row["name"], row["id"]))
     response = OwnedMachines(machines=machines, tokens=[], admin_roles=[], reaches=[], void_reach=[])
     if arguments.get("departed"):
-        response["admin_roles"] = [row for row in _former_owners_roles(inventory) if wanted in (None, row["owner_id"])]
-        response["reaches"] = [row for row in _reach_rows(inventory) if wanted in (None, row["owner_id"])]
+        response["admin_roles"] = wanted(_former_owners_roles(inventory))
+        response["reaches"] = wanted(_reach_rows(inventory))
         response["void_reach"] = voided_reaches(inventory.facts)
     if arguments.get("tokens"):
-        response["tokens"] = [row for row in _token_rows(context) if wanted in (None, row["owner_id"])]
+        response["tokens"] = wanted(_token_rows(context))
     return Change(response=response)
+
+
+def _is_wanted(arguments: OwnedMachinesRequest, owner: Owner) -> bool:
+    return arguments.get("owner", owner.id) == owner.id and is_called(owner, arguments.get("called", owner.id))
 
 
 def _token_rows(context: MeshContext) -> Iterator[OwnedToken]:
@@ -65,40 +76,46 @@ def _former_owners_roles(inventory: Inventory) -> Iterator[OwnedRole]:
                 yield OwnedRole(key=node_id(key), name=entry.name, owner=owner.name, owner_id=owner.id)
 
 
-def _rows(context: MeshContext, wanted: str | None, with_departed: bool) -> Iterator[OwnedMachine]:
+def _machine_rows(
+    context: MeshContext, is_wanted: Callable[[Owner], bool], with_departed: bool
+) -> Iterator[OwnedMachine]:
+    """One row for each machine and each of its owners."""
     inventory = context.inventory
     directory = context.directory
-    holders = ((admin, directory.member_of(admin)) for admin in directory.admins)
-    admins = {certificate: member for admin, member in holders for certificate in directory.certificates_of(admin)}
+    signers = cache(partial(_admins_by_certificate, directory))
+    wanted_owners = cache(lambda tags: list(filter(is_wanted, inventory.owners_in(tags))))
 
     for entry in inventory.machines:
         if entry.state.is_departed and not with_departed:
             continue
-        tags = inventory.tags_of(entry)
-        if wanted is not None and wanted not in tags:
-            continue
-        for owner in inventory.owners_in(tags):
-            if wanted not in (None, owner.id):
-                continue
-            restriction = inventory.restriction_of(entry)
-            row = OwnedMachine(
-                id=entry.id,
-                name=entry.name,
-                device=isinstance(entry, DeviceEntry),
-                owner=owner.name,
-                owner_id=owner.id,
-                tags=sorted(tags),
-                ends=restriction.ends,
-                state=entry.state.value,
-            )
-            admin = admins.get(_restriction_signer(inventory, entry)) if restriction.ends is not None else None
-            if admin:
-                is_own = admin.key == directory.own
-                is_online = is_own or directory.is_up(admin.key)
-                row["granted"] = ExpiryGrant(
-                    name=admin.record.name, self=is_own, online=is_online, at=restriction.since
-                )
+        for owner in wanted_owners(inventory.tags_of(entry)):
+            row = _machine_row(inventory, entry, owner)
+            if row["ends"] is not None and (admin := signers().get(_restriction_signer(inventory, entry))):
+                row["granted"] = _expiry_grant(directory, admin, inventory.restriction_of(entry).since)
             yield row
+
+
+def _machine_row(inventory: Inventory, entry: Entry, owner: Owner) -> OwnedMachine:
+    return OwnedMachine(
+        id=entry.id,
+        name=entry.name,
+        device=isinstance(entry, DeviceEntry),
+        owner=owner.name,
+        owner_id=owner.id,
+        tags=sorted(inventory.tags_of(entry)),
+        ends=inventory.restriction_of(entry).ends,
+        state=entry.state.value,
+    )
+
+
+def _admins_by_certificate(directory: MemberDirectory) -> dict[bytes, Member | None]:
+    holders = ((admin, directory.member_of(admin)) for admin in directory.admins)
+    return {certificate: member for admin, member in holders for certificate in directory.certificates_of(admin)}
+
+
+def _expiry_grant(directory: MemberDirectory, admin: Member, since: int) -> ExpiryGrant:
+    is_own = admin.key == directory.own
+    return ExpiryGrant(name=admin.record.name, self=is_own, online=is_own or directory.is_up(admin.key), at=since)
 
 
 def _restriction_signer(inventory: Inventory, entry: Entry) -> bytes:

@@ -17,7 +17,8 @@ def better_peer(directory: MemberDirectory, own: OwnRecord, can_serve: bool = Tr
 def better_peers(directory: MemberDirectory, own: OwnRecord, can_serve: bool = True) -> list[Member]:
     """The online peers that are easier to reach than this node, or all suitable ones if this node refuses connections
     (not `can_serve`). Public peers come first, then older certificates."""
-    peers = [each for each in directory.members.values() if each.key != directory.own and _is_suitable(directory, each)]
+    others = (directory.members[key] for key in directory.members.peers if key != directory.own)
+    peers = [each for each in others if _is_suitable(directory, each)]
     # `client` is the reason for being a client, and empty for a peer. These reasons are not failed tests.
     is_reachable = own.diallable and own.client in ("", CHOSEN, METERED, UNTESTED)
     if can_serve and is_reachable:

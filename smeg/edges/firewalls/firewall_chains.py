@@ -18,7 +18,7 @@ from typing import Any
 import orjson
 from msgspec import Struct
 
-from smeg.edges.netlink.host_watch import nftables_generation
+from smeg.edges.firewalls.foreign_changes import foreign_generation
 from smeg.edges.system.commands import CommandResult, find_program, run
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.root_helper import ask, here_or_in_helper
@@ -201,7 +201,7 @@ def read_prerouting_chains() -> tuple[list[FilterChain], list[str]]:
 
 def fingerprint(legacy_table: str) -> Fingerprint:
     legacy = (_COUNTERS_AND_DATES.sub("", listing.output) for _, listing in _legacy_listings(legacy_table))
-    return nftables_generation(), *legacy
+    return foreign_generation(), *legacy
 
 
 def _legacy_listings(table: str) -> Iterator[tuple[str, CommandResult]]:

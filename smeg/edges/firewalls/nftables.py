@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import logging
 import re
+from functools import partial
 
-from smeg.edges.netlink.host_watch import nftables_generation
+from smeg.edges.firewalls.foreign_changes import foreign_generation, own_transaction
 from smeg.edges.netlink.nftables_objects import has_table
 from smeg.edges.system.commands import CommandResult, run
 from smeg.problems.nftables import NftError
 
-_LOAD_COMMAND = ("nft", "-f", "-")
 _ELEMENT_COUNT = re.compile(r"[ \t]*# count \d+")
 _DYNAMIC_ELEMENTS = re.compile(r"(flags dynamic[^}]*?)\s*elements = \{[^}]*\}")
 TIMEOUT_SECONDS = 45.0
@@ -24,6 +24,10 @@ the time after which an actor counts as stuck."""
 
 def nft_error(result: CommandResult) -> NftError | None:
     return None if result.worked else NftError(result.error, result.is_missing, result.has_timed_out)
+
+
+def _load(script: str) -> NftError | None:
+    return nft_error(run(["nft", "-f", "-"], script, TIMEOUT_SECONDS))
 
 
 def removal_script(family: str, name: str) -> str:
@@ -49,7 +53,7 @@ class NftablesTable:
         self._listing = ""
         """The table as nftables listed it after that."""
         self._generation = 0
-        """The nftables generation id at the last listing. The kernel increments it with every change."""
+        """The `foreign_generation` at the last listing."""
 
     def ensure(self, rules: str, update: str = "", preamble: str = "") -> NftError | None:
         """Make the table contain exactly these rules, or remove it if there are none.
@@ -60,20 +64,20 @@ class NftablesTable:
             return None
 
         can_update = bool(update) and not preamble and self.is_intact()
-        if can_update and run(_LOAD_COMMAND, update, TIMEOUT_SECONDS).worked:
+        if can_update and not own_transaction(partial(_load, update)):
             error = None
         else:
-            full_script = preamble + replacement_script(self._family, self._name, rules)
-            error = nft_error(run(_LOAD_COMMAND, full_script, TIMEOUT_SECONDS))
+            replace = partial(_load, preamble + replacement_script(self._family, self._name, rules))
+            error = replace() if preamble else own_transaction(replace)  # A preamble changes other tables.
 
         self._rules = None if error else rules
-        self._generation = nftables_generation()
+        self._generation = foreign_generation()
         self._listing = self._list()
         return error
 
     def adopt(self) -> None:
         """Let the next `ensure` try its `update` on the table that an earlier daemon may have left."""
-        self._generation = nftables_generation()
+        self._generation = foreign_generation()
         self._rules = self._listing = self._list()
         if not self._listing:
             self._rules = None
@@ -82,13 +86,13 @@ class NftablesTable:
         return has_table(self._family, self._name)
 
     def is_intact(self) -> bool:
-        """Whether the table is still as it was loaded. A positive result is cached until nftables changes again."""
+        """Whether the table is still as it was loaded. A positive result is cached until a foreign change."""
         if self._rules is None:
             return False
         if self._rules and not self._listing:
             # Another process removed the table before it could be listed.
             return False
-        generation = nftables_generation()
+        generation = foreign_generation()
         if generation != self._generation and self._list() != self._listing:
             return False
         self._generation = generation

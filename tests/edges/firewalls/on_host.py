@@ -29,6 +29,27 @@ def check_that_a_failed_listing_is_logged() -> None:
     assert "smeg-test: nft did not finish" in log.getvalue()
 
 
+def check_that_only_foreign_changes_cause_listings() -> None:
+    programs = []
+    run = nftables.run
+    nftables.run = lambda argv, *arguments, **named: programs.append(argv) or run(argv, *arguments, **named)
+    first, second = NftablesTable("inet", "smeg-first"), NftablesTable("inet", "smeg-second")
+    assert first.ensure(chain("test", ["accept"])) is None
+    for port in (1, 2):
+        assert second.ensure(chain("test", [f"tcp dport {port} accept"])) is None
+    programs.clear()
+    assert first.is_intact()
+    assert programs == []
+
+    subprocess.run(["nft", "flush table inet smeg-first"], check=True)
+    assert second.ensure(chain("test", ["accept"])) is None
+    assert not first.is_intact(), "a later own change hides no foreign one"
+
+    assert first.ensure(chain("test", ["accept"])) is None
+    assert second.ensure("", preamble=nftables.removal_script("inet", "smeg-first")) is None
+    assert not first.is_intact()
+
+
 def check_that_a_table_is_restored() -> None:
     def nft(*words):
         return subprocess.run(["nft", *words], capture_output=True, text=True).stdout

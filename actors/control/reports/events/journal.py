@@ -249,8 +249,10 @@ def update_path_history(view: MeshView, report: MemberPaths, wall: int, now: flo
     if changed is None:  # The change is not confined to clients, so it may affect any path.
         paths = report.all()
     else:
-        updated = {key: report.path(key) for key in changed if key in history.paths}
-        paths = {**history.paths, **updated}
+        paths = dict(history.paths)
+        for key in changed:
+            paths.pop(key, None)
+        paths |= report.to(changed)
     history.inputs = report.inputs, endpoints
     return history.record_paths(paths, wall, now)
 

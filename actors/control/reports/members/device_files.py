@@ -24,6 +24,8 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.files import EVERYTHING, MESH_DNS, RANGES, FileInputs, FileOptions
 from smeg.model.devices.numbers import why_without_ipv4
+from smeg.model.membership.annex_table import authors
+from smeg.model.routes.advertisement_labels import is_for_routes
 from smeg.model.routes.load_balancing import OVERLAY_BITS, is_part_of_default
 from smeg.model.settings.owners import GUEST, owners_of
 from smeg.model.settings.reaches import ReachItem, destinations_in, subnets_in
@@ -228,7 +230,8 @@ class DeviceFiles:
     @cached_property
     def _ipv6_shares(self) -> Mapping[NodeKey, Collection[IPv6Network]]:
         view = self._view
-        by_member = {key: ipv6_shares(view, key) for key in view.facts.annexes if key in view.table}
+        advertisers = authors(view.facts.annexes, is_for_routes)
+        by_member = {key: ipv6_shares(view, key) for key in advertisers if key in view.table}
         return {key: subnets for key, subnets in by_member.items() if subnets}
 
 

@@ -8,7 +8,7 @@ and `view.plan` is the configuration that the WireGuard interface has now.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from math import ceil
 
 from actors.control.reports.paths.isolation import describe_dial_results
@@ -47,7 +47,12 @@ class MemberPaths:
         )  # fmt: skip
 
     def all(self) -> dict[NodeKey, Path]:
-        return {key: self.path(key) for key in self._view.table.table if key != self._own}  # Unsorted, so faster.
+        return self.to(self._view.table.table)  # Unsorted, so faster.
+
+    def to(self, keys: Iterable[NodeKey]) -> dict[NodeKey, Path]:
+        """The paths to those of these nodes that are other members."""
+        members = self._view.table.table
+        return {key: self.path(key) for key in keys if key != self._own and key in members}
 
     def chosen(self, member: NodeKey) -> ChosenPath:
         view = self._view

@@ -137,14 +137,12 @@ class PathHistory:
 
 
 def changed_clients(old: View, old_endpoints: _Endpoints, new: View, endpoints: _Endpoints) -> list[NodeKey] | None:
-    """The clients whose path state or endpoint has changed, or None if every path has to be recomputed.
+    """The clients that have changed, joined or left, or None if every path has to be recomputed.
 
-    A client relays for nobody, so its change affects only its own path. A change of a peer, of the member list or of
-    a member's liveness may affect any path.
+    A client relays for nobody, so its change affects only its own path. That of a peer or of this node may affect any.
     """
-    # A changed member list is a new object, so the entries need not be compared.
-    has_new_members = old.members is not new.members
-    if has_new_members or old.pruned != new.pruned or old.down != new.down:
+    of_membership = new.members.changed_since(old.members) | (old.pruned ^ new.pruned) | (old.down ^ new.down)
+    if new.own in of_membership:
         return None
 
     # The symmetric difference has the tunnels whose endpoint has appeared, vanished or changed.
@@ -154,8 +152,8 @@ def changed_clients(old: View, old_endpoints: _Endpoints, new: View, endpoints: 
         if member is not None:
             roamed.add(member.key)
 
-    changed = changed_keys(old.states, new.states) | roamed
-    if any(new.members.is_peer(key) for key in changed):
+    changed = of_membership | changed_keys(old.states, new.states) | roamed
+    if any(old.members.is_peer(key) or new.members.is_peer(key) for key in changed):
         return None
     return list(changed)
 
