@@ -6,7 +6,7 @@ Actors get complete snapshots, and may miss some. So a receiver keeps the snapsh
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Self
 
 from immutables import Map
@@ -107,3 +107,19 @@ def changed_keys[K, V](before: Mapping[K, V], after: Mapping[K, V]) -> set[K]:
         if old is not new and old != new:
             changed.add(key)
     return changed
+
+
+class Selection[K, V]:
+    """Filters successive versions of a map, and tests only the entries that have changed since the last one."""
+
+    def __init__(self, is_selected: Callable[[K, V], bool]) -> None:
+        self._is_selected = is_selected
+        self._seen: Mapping[K, V] = {}
+        self._keys: set[K] = set()
+
+    def of(self, entries: Mapping[K, V]) -> dict[K, V]:
+        changed = changed_keys(self._seen, entries)
+        self._seen = entries
+        self._keys -= changed
+        self._keys.update(key for key in changed if key in entries and self._is_selected(key, entries[key]))
+        return {key: entries[key] for key in self._keys}

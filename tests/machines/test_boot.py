@@ -16,6 +16,15 @@ MOUNT_HELPER = """#!/bin/sh
 exec sshfs -o StrictHostKeyChecking=no "$(echo "$1" | sed -E 's,^//([^/]*),\\1:/srv,')" "$2"
 """
 """Containers cannot rely on the kernel's NFS and SMB clients. sshfs needs the same names, routes and tunnels."""
+MOUNT_UNIT = """[Unit]
+After=smeg-node.service
+[Mount]
+What=nas.home.smeg:/srv/backup
+Where=/mnt/backup
+Type=nfs
+[Install]
+WantedBy=multi-user.target
+"""
 WRITER = """[Unit]
 RequiresMountsFor=/mnt/media /mnt/files /mnt/backup
 [Service]
@@ -84,7 +93,7 @@ def test_mounts_and_services_work_from_boot_to_shutdown(home: dict[str, Machine]
         machine.write(f"/sbin/mount.{kind}", MOUNT_HELPER)
     machine.write("/etc/fstab", example("mounts", "/mnt/media"))
     dependent = example("mounts", "Wants=") + DEPENDENT.format(machine.eventually("smeg-cli ip -4").strip())
-    units = {"mnt-backup.mount": example("mounts", "[Mount]"), "writer.service": WRITER, "dependent.service": dependent}
+    units = {"mnt-backup.mount": MOUNT_UNIT, "writer.service": WRITER, "dependent.service": dependent}
     for unit, text in units.items():
         machine.write(f"/etc/systemd/system/{unit}", text)
     machine.eventually(ping("192.168.77.20"))

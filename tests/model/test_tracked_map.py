@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
 from smeg.model.membership.rings import sorted_differences
-from smeg.model.tracked_map import KEPT_STEPS, TrackedMap, changed_keys
+from smeg.model.tracked_map import KEPT_STEPS, Selection, TrackedMap, changed_keys
 
 CHANGES = st.dictionaries(st.integers(0, 9), st.none() | st.integers(0, 2), max_size=3)
 SOME_KEYS = st.sets(st.integers(0, 299), max_size=6)
@@ -24,6 +24,14 @@ def test_any_two_versions_know_their_difference(steps):
         assert dict(one) == model
         assert changed_keys(one, maps[-1]) == {key for key, _ in model.items() ^ models[-1].items()}
         assert (one == maps[-1]) == (model == models[-1])
+
+
+@given(st.lists(CHANGES, max_size=12))
+def test_a_selection_follows_the_changes(steps):
+    entries, selection = TrackedMap({0: 1}), Selection(lambda key, value: (key + value) % 2 == 1)
+    for changed in steps:
+        entries = entries.change(changed)
+        assert selection.of(entries) == {key: value for key, value in entries.items() if (key + value) % 2}
 
 
 def test_a_listener_that_has_missed_many_versions_still_gets_the_difference():

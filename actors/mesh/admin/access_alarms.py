@@ -15,6 +15,7 @@ from smeg.model.settings import tags
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.owners import is_owner_id
 from smeg.model.settings.tag_merging import signed_tags
+from smeg.model.tracked_map import Selection
 from smeg.problems.members import ADMIN_WITH_EXPIRY, OWNER_CONFLICT
 from smeg.util.core import Message
 from smeg.util.notation import first_few
@@ -28,6 +29,7 @@ class AccessAlarms(Behaviour):
         self._context = context
         self._mesh = context.directory.mesh_name
         self._checked: Inventory | None = None
+        self._with_two_owners = Selection(_names_two_owners)
         self._problems: list[Problem] = []
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -54,9 +56,8 @@ class AccessAlarms(Behaviour):
                 yield ADMIN_WITH_EXPIRY.problem(message, mesh=self._mesh, node=_short_id(inventory.nodes[node]))
 
     def _owner_conflicts(self, inventory: Inventory) -> Iterator[Problem]:
-        states = inventory.facts.settings.merged_states
         # This is much cheaper than merging the tags of every machine.
-        if not any(name.startswith(tags.PREFIX) and state.derive(_names_two_owners) for name, state in states.items()):
+        if not self._with_two_owners.of(inventory.facts.settings.merged_states):
             return
 
         contested: list[Entry] = []
@@ -72,7 +73,9 @@ class AccessAlarms(Behaviour):
             yield OWNER_CONFLICT.problem(message, mesh=self._mesh, node=_short_id(contested[0]))
 
 
-def _names_two_owners(state: MergedState) -> bool:
+def _names_two_owners(setting: str, state: MergedState) -> bool:
+    if not setting.startswith(tags.PREFIX):
+        return False
     signed = {tag for version in state.concurrent for tag in signed_tags(version.setting.value)}
     return sum(map(is_owner_id, signed)) > 1
 

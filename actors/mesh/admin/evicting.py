@@ -13,8 +13,7 @@ Every node then verifies and forwards the documents (`actors/membership/core.py`
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping
-from itertools import chain
+from collections.abc import Collection, Iterable, Mapping
 
 from msgspec import Struct
 
@@ -111,6 +110,8 @@ def removed_with(directory: MemberDirectory, target: Member, with_admitted: bool
     targets = [target]
     if with_admitted:
         targets += admitted_transitively(_all_nodes(directory.inventory), target.key, directory.own)
+    elif not admitted_by(directory.all_members(), target.key) and not admitted_by(directory.forgotten, target.key):
+        return targets
     return _removed_members(_plan_evictions(directory, targets))
 
 
@@ -118,7 +119,7 @@ def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[E
     """The evictions to sign: one for each target, and any further ones that these require."""
     evictions: dict[NodeKey, EvictionEffects] = {}
     queue = deque(targets)
-    members = dict(chain(directory.with_hidden.items(), directory.past_end.items()))
+    members = directory.all_members()
     while queue:
         member = queue.popleft()
         if member.key not in evictions:
@@ -231,10 +232,9 @@ def admitted_transitively(all_members: Mapping[NodeKey, Member], node: NodeKey, 
 
 
 def effects_of_evicting(
-    target: Member, members: Mapping[NodeKey, Member], quarantined: Mapping[NodeKey, Member]
+    target: Member, all_members: Mapping[NodeKey, Member], quarantined: Collection[NodeKey]
 ) -> EvictionEffects:
     """Which of the nodes that `target` has admitted, or that share its invitation, stay and which are removed."""
-    all_members = {**members, **quarantined}
     # A node has several certificates after a renewal. The members that it had admitted before depend on the old one.
     certificates = [each for member in all_members.values() for each in member.certified.with_ancestors()]
     exempt = frozenset(each.node for each in certificates if _is_exempt(each, target) and each.node not in quarantined)

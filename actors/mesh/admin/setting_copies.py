@@ -22,6 +22,7 @@ from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_kinds import LATEST_WINS_SETTINGS
 from smeg.model.settings.settings_in_force import SettingsInForce
+from smeg.model.tracked_map import Selection
 from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
@@ -39,6 +40,7 @@ class SettingCopies(Behaviour):
         self._directory = context.directory
         self._signer = context.setting_signer
         self._inputs: tuple[SettingsInForce, tuple[AdminCertificate, ...], int] | None = None
+        self._notable = Selection(_needs_attention)
         self._due_signatures: list[Callable[[], SignedVersion]] = []
         self._due_at: float | None = None
         self._paused_until = 0.0
@@ -77,8 +79,7 @@ class SettingCopies(Behaviour):
 
     def _states_to_check(self) -> dict[str, MergedState]:
         """Empty if this node is no admin. Most settings have a single change, and need no attention."""
-        merged = self._directory.facts.settings.merged_states
-        states = {name: each for name, each in merged.items() if name in LATEST_WINS_SETTINGS or not _is_simple(each)}
+        states = self._notable.of(self._directory.facts.settings.merged_states)
         return states if states and self._context.authority.is_admin() else {}
 
     def _due_copies(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
@@ -114,6 +115,10 @@ class SettingCopies(Behaviour):
         up = [key for key in self._directory.admin_nodes() if self._directory.is_up(key)]
         admins_ahead = up.index(self._directory.own) if self._directory.own in up else len(up)
         return SETTLE_SECONDS + STAGGER * admins_ahead
+
+
+def _needs_attention(name: str, state: MergedState) -> bool:
+    return name in LATEST_WINS_SETTINGS or not _is_simple(state)
 
 
 def _is_simple(state: MergedState) -> bool:

@@ -16,8 +16,9 @@ def store_with(*nodes):
 
 
 def effects_of(store, node):
-    members, quarantined = store.members, store.roster.quarantined
-    return effects_of_evicting({**members, **quarantined}[node.key], members, quarantined)
+    quarantined = store.roster.quarantined
+    members = {**store.members, **quarantined}
+    return effects_of_evicting(members[node.key], members, quarantined)
 
 
 def keys(members):
