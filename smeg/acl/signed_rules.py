@@ -284,39 +284,45 @@ def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
 
 
 def _warnings(access: Access, rules: Rules) -> Diagnostics:
-    """Warnings for names without effect: sources that cannot connect, and tags, sites and subnets that nobody has."""
-    known = {f"tag:{tag}" for tag in access.tags}
-    known |= {f"site:{entity.site}" for entity in access.entities if entity.site}
-    in_mesh = access.where(lambda entity: entity.kind is not Kind.OUTSIDE)
-    in_allow_rules = set(access.leaves(name for rule in rules.allow for name in (*rule.sources, *rule.destinations)))
-    services = {f"site:{name}" for name in service_names(access.entities)}
+    """Warnings for names without effect."""
+    checks = _sources_that_cannot_connect, _unknown_labels, _unshared_subnets, _tags_in_other_spellings
+    return [found for check in checks for found in check(access, rules)]
 
-    found: Diagnostics = []
+
+def _sources_that_cannot_connect(access: Access, rules: Rules) -> Iterator[tuple[int, str]]:
+    services = {f"site:{name}" for name in service_names(access.entities)}
     for rule in rules.allow:
         for name in rule.sources:
             sources = access.sources(name)
             if name in services:
-                found.append((rule.line, f"{name}: a service opens no connections; its providers do"))
+                yield rule.line, f"{name}: a service opens no connections; its providers do"
             elif sources and not sources & access.initiators:
-                message = f"{name}: machines there cannot open connections to members, unless it is shared both ways"
-                found.append((rule.line, message))
+                reason = "machines there cannot open connections to members, unless it is shared both ways"
+                yield rule.line, f"{name}: {reason}"
 
+
+def _unknown_labels(access: Access, rules: Rules) -> Iterator[tuple[int, str]]:
+    """Finds the tags and sites that nobody has."""
+    known = {f"tag:{tag}" for tag in access.tags}
+    known |= {f"site:{entity.site}" for entity in access.entities if entity.site}
+    labels = (name for name in rules.lines if name.startswith(("tag:", "site:")) and name != SAME_OWNER)
+    for number, name in enumerate(each for each in labels if each not in known):
+        similar = _similar_names(name, known) if number < MAX_GUESSES else []
+        suggestion = f"; did you mean {similar[0]}?" if similar else ""
+        yield rules.lines[name], f"{name}: nobody has it now{suggestion}"
+
+
+def _unshared_subnets(access: Access, rules: Rules) -> Iterator[tuple[int, str]]:
+    in_mesh = access.where(lambda entity: entity.kind is not Kind.OUTSIDE)
+    in_allow_rules = set(access.leaves(name for rule in rules.allow for name in (*rule.sources, *rule.destinations)))
     for name, line in rules.lines.items():
-        if name.startswith(("tag:", "site:")) and name not in known and name != SAME_OWNER:
-            similar = _similar_names(name, known) if len(found) < MAX_GUESSES else []
-            suggestion = f"; did you mean {similar[0]}?" if similar else ""
-            found.append((line, f"{name}: nobody has it now{suggestion}"))
-            continue
-
         network = as_network(name)
         if network is None or access.bitmap(name) & in_mesh:
             continue
         if not has_public(network):
-            found.append((line, f"{name}: no member shares this subnet now"))
+            yield line, f"{name}: no member shares this subnet now"
         elif name in in_allow_rules:
-            message = f"{name}: no member shares this subnet now; a rule cannot open a part of the internet"
-            found.append((line, message))
-    return [*found, *_tags_in_other_spellings(access, rules)]
+            yield line, f"{name}: no member shares this subnet now; a rule cannot open a part of the internet"
 
 
 def _similar_names(name: str, known: Collection[str]) -> list[str]:
