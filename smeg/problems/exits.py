@@ -57,6 +57,13 @@ EXIT_LOOP = ProblemKind(
     "This exit node uses others that would send the traffic back to it.",
     "on one of these exit nodes, choose another one with `smeg-cli exit use NODE`, or run `smeg-cli exit off`",
 )
+EXIT_AMBIGUOUS = ProblemKind(
+    "exit-ambiguous",
+    Severity.PROBLEM,
+    Scope.PRIVATE,
+    "Several exit nodes match `exitUse`.",
+    "in `exitUse`, write the id that `smeg-cli members` shows; or have an admin evict a replaced exit node",
+)
 EXIT_UNAVAILABLE = ProblemKind(
     "exit-gone",
     Severity.PROBLEM,

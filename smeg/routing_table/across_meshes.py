@@ -22,6 +22,15 @@ def ambiguous_names(meshes: Collection[RoutedMesh], configured: Container[str]) 
     return frozenset(mesh.id for mesh in meshes if mesh.name in ambiguous)
 
 
+def ambiguous_exits(meshes: Iterable[RoutedMesh], policy: RoutePolicy) -> frozenset[NodeKey]:
+    """The exit nodes that match the configured name, if there are several. None of them is used, because a member can
+    choose any name."""
+    if not policy.uses_exit or not policy.general.exit:
+        return frozenset()
+    matches = frozenset(node for mesh in meshes for node in mesh.received.exits_matching(policy.general.exit))
+    return matches if len(matches) > 1 else frozenset()
+
+
 def bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, str]]:
     """The pairs of own meshes (A, B) where this node bridges B to some third mesh, and only other nodes bridge A to B.
     `status` reports them, because this node cannot tell the packets of A and B apart when both pass through it."""

@@ -42,18 +42,27 @@ from smeg.model.routes.problems import (
     advertise_refused,
     bridged_elsewhere,
     duplicate_mesh_name,
+    exit_ambiguous,
     exit_loop,
     guest_bridge,
     offer_limited,
 )
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.timeouts import RESTART_DELAY
-from smeg.routing_table.across_meshes import ambiguous_names, bridged_by_others, hop_proofs, own_chain, with_names
+from smeg.routing_table.across_meshes import (
+    ambiguous_exits,
+    ambiguous_names,
+    bridged_by_others,
+    hop_proofs,
+    own_chain,
+    with_names,
+)
 from smeg.routing_table.offered_prefixes import read_offers
 from smeg.routing_table.own_offers import LOOP, NO_EXIT, UplinkHealth
 from smeg.routing_table.path_vector import PathVector
 from smeg.routing_table.routed_mesh import RoutedMesh
 from smeg.util.core import Message
+from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule, Scheduled
 
 STARTUP_GRACE = 3.0
@@ -91,6 +100,7 @@ class RoutingTable(Scheduled):
         self._mesh_prefixes: frozenset[IPv6Network] = frozenset()
         self._expiry_at: float | None = None
         self._bridged_by_others: frozenset[tuple[str, str]] = frozenset()
+        self._ambiguous_exits: frozenset[NodeKey] = frozenset()
 
     def handle(self, message: Message, now: float) -> list[Message]:
         """Store an input. Of the health reports, only lost networks and service checks add to `_changed_meshes`,
@@ -269,6 +279,9 @@ class RoutingTable(Scheduled):
             self._mesh_prefixes = prefixes
             self._changed_meshes |= self._meshes.keys()
 
+        if self._changed_meshes:
+            self._update_ambiguous_exits()
+
         for mesh in sorted(self._changed_meshes & self._meshes.keys()):
             self._update_mesh(mesh, now)
 
@@ -277,6 +290,12 @@ class RoutingTable(Scheduled):
                 routed.received.certificates_changed = False
                 # Advertisements that are re-advertised may need the new certificates.
                 routed.must_publish = True
+
+    def _update_ambiguous_exits(self) -> None:
+        ambiguous = ambiguous_exits(self._meshes.values(), self._policy)
+        if ambiguous != self._ambiguous_exits:
+            self._ambiguous_exits = ambiguous
+            self._changed_meshes |= self._meshes.keys()
 
     def _update_mesh(self, mesh: str, now: float) -> None:
         """Update a mesh's device routes and IPv4 addresses, and pass its usable advertisements to the tables."""
@@ -318,8 +337,9 @@ class RoutingTable(Scheduled):
 
     def _check_advertisements(self, routed: RoutedMesh, now: float) -> Mapping[NodeKey, Advertisements]:
         """Check the members' advertisements again. Returns the usable ones of each member whose set has changed."""
+        policy = replace(routed.policy, accept_defaults=False) if self._ambiguous_exits else routed.policy
         return routed.received.update(
-            routed.policy, self._policy.is_chained_exit, self._mesh_prefixes, self._grant_in_own_mesh, self._wall(), now
+            policy, self._policy.is_chained_exit, self._mesh_prefixes, self._grant_in_own_mesh, self._wall(), now
         )
 
     def _suspend(self, routed: RoutedMesh) -> None:
@@ -458,6 +478,8 @@ class RoutingTable(Scheduled):
         if mesh in ambiguous_names(self._meshes.values(), self._policy.meshes):
             found.append(duplicate_mesh_name(routed.name, mesh))
 
+        if any(node in routed.received.members for node in self._ambiguous_exits):
+            found.append(exit_ambiguous(self._policy.general.exit, self._ambiguous_exits))
         if routed.received.looping and self._lacks_upstream_exit():
             found.append(exit_loop(routed.received.members[node].record.name for node in routed.received.looping))
         found += routed.faulty_exits.problems(routed.used_exits())

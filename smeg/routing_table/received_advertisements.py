@@ -32,6 +32,7 @@ from smeg.model.routes.exit_chains import ExitChain
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.problems import CLOSED_TO_GUEST, GUESTS_DO_NOT_BRIDGE
 from smeg.model.routes.route_policy import MeshPolicy, matches_exit
+from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.model.timeouts import RESTART_DELAY
 from smeg.routing_table.member_advertisements import GrantInOwnMesh, MemberAdvertisements
 from smeg.util.replacing import replace
@@ -79,36 +80,31 @@ class ReceivedAdvertisements:
                 self._recovered[node] = now + RECOVERY_DELAY
         self.pruned = pruned
 
-    def _resolve_exit(self, policy: MeshPolicy) -> MeshPolicy:
-        """Resolve the policy's exit node to an id, store it in `configured_exit_id`, and return the new policy."""
-        self.configured_exit_id = ""
-        if not policy.exit:
-            return policy
+    def exits_matching(self, text: str) -> set[NodeKey]:
+        """The other exit nodes that a name or id means, also if they are offline or withhold their route."""
+        routers = authors(self.annexes, is_for_routes)
+        nodes = {node for node in routers if DEFAULT_ROUTE in advertised(self.annexes[node])}
+        withheld = withheld_offers(self.members, self.annexes)
+        nodes.update(node for node, offers in withheld.items() if DEFAULT_ROUTE in offers)
+        nodes.update(annexes_with_label(self.annexes, exit_chains.LABEL))
 
-        # An exit node that withholds its route because of a loop still publishes its chain.
-        nodes = authors(self.annexes, is_for_routes).union(annexes_with_label(self.annexes, exit_chains.LABEL))
-        matches = []
+        matches = set()
         for node in nodes - {self._own}:
             member = self.members.get(node)
             if member is None or not member.certified.grant.exit:
                 continue
-            if matches_exit(policy.exit, node_id(member.key), member.record.name):
-                matches.append(member.key)
+            if matches_exit(text, node_id(member.key), member.record.name):
+                matches.add(member.key)
 
         # An id prefix beats a name, so that no member can take over by naming itself after another's id.
-        owner = owner_of_id(self.members.ranks.keys, policy.exit)
-        if owner is not None:
-            matches = [node for node in matches if node == owner]
+        owner = owner_of_id(self.members.ranks.keys, text)
+        return matches if owner is None else matches & {owner}
 
-        if matches:
-            self.configured_exit_id = node_id(min(matches, key=self._exit_rank))
+    def _resolve_exit(self, policy: MeshPolicy) -> MeshPolicy:
+        """Resolve the policy's exit node to an id, store it in `configured_exit_id`, and return the new policy."""
+        matches = self.exits_matching(policy.exit) if policy.exit and policy.accept_defaults else set()
+        self.configured_exit_id = node_id(matches.pop()) if len(matches) == 1 else ""
         return replace(policy, exit=self.configured_exit_id or policy.exit)
-
-    def _exit_rank(self, node: NodeKey) -> tuple[bool, bool, NodeKey]:
-        """Sorts live nodes first, and among those the ones that advertise a default route."""
-        is_pruned = node in self.pruned
-        lacks_default_route = DEFAULT_ROUTE not in advertised(self.annexes[node])
-        return is_pruned, lacks_default_route, node
 
     def _find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
         """Update `chains` and `looping`."""

@@ -8,10 +8,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import free_mesh_network, unmapped
+from smeg.model.per_mesh_config import SHORT_ID
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems import exits, routes
+from smeg.util.notation import first_few
 
 _BY_TENURE = ", because this node is temporary"
 GUESTS_DO_NOT_BRIDGE = "members ignore the routes that a guest bridges"
@@ -108,6 +112,11 @@ def mapped_subnet_taken(network: IPv4Network, mapped: IPv4Network, site: str) ->
 def ipv4_full(mesh: IPv4Network) -> Problem:
     message = f"this node has no IPv4 address, because all addresses for members in {mesh} are taken"
     return routes.IPV4_FULL.problem(message)
+
+
+def exit_ambiguous(name: str, nodes: Iterable[NodeKey]) -> Problem:
+    ids = first_few(sorted(node_id(node)[:SHORT_ID] for node in nodes))
+    return exits.EXIT_AMBIGUOUS.problem(f"no exit node is used, because several match `exitUse: {name}`: {ids}")
 
 
 def exit_loop(names: Iterable[str]) -> Problem:

@@ -70,7 +70,7 @@ class MeshPolicy:
 
 def matches_exit(text: str, node: str, name: str) -> bool:
     """Whether `text` is the node's name, its id `node`, or the id prefix that `smeg-cli members` shows.
-    If a name equals another member's id prefix, `resolve_exit` and `accepts_member_as_exit` ignore it."""
+    If a name equals another member's id prefix, `exits_matching` and `accepts_member_as_exit` ignore it."""
     if len(text) == len(node):
         # A member must not take the place of an exit by using its id as a name.
         return text == node
