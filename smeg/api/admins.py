@@ -17,7 +17,7 @@ router = APIRouter()
 @operation(router, Http("POST /meshes/{mesh}/grants"))
 def grant(daemon: Daemon, arguments: GrantArguments) -> NodePermissions:
     """Give a member tags, the permission to advertise routes or to be an exit node, or an expiry of its access."""
-    return daemon.ask(GRANT({**arguments, "revoke": False}))
+    return daemon.ask(GRANT({**arguments, "revoke": False, "by_owner": False}))
 
 
 @operation(router, Http("POST /meshes/{mesh}/revocations"))

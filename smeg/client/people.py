@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import TypedDict
 
 from smeg.client.owners import OwnerAccess, access_of, failure_row, list_owned
-from smeg.commands.admins import GRANT
+from smeg.commands.admins import GRANT, GrantRequest
 from smeg.commands.declaration import Ask
 from smeg.commands.owners import (
     GRANT_REACH,
@@ -148,8 +148,9 @@ def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int, *, from_
         if seconds is None:
             result["unchanged"].append(machine)
             continue
+        request = GrantRequest(mesh=mesh, node=machine["id"], lasts=seconds, extend=True, by_owner=True)
         try:
-            granted = ask(GRANT({"mesh": mesh, "node": machine["id"], "lasts": seconds, "extend": True}))
+            granted = ask(GRANT(request))
         except LocalError as error:
             result["failures"].append(failure_row(machine["name"], error))
         else:

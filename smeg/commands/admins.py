@@ -149,6 +149,8 @@ class GrantArguments(PermissionArguments):
 
 class GrantRequest(GrantArguments):
     revoke: NotRequired[bool]
+    by_owner: NotRequired[bool]
+    """The machine was selected by its owner, and not named. Then a device that an undo keeps out is refused."""
 
 
 class NodePermissions(NodeName, MemberPermissions, Changed):
@@ -165,6 +167,7 @@ class NodePermissions(NodeName, MemberPermissions, Changed):
     """The reasons why the change may not bind everywhere, such as members with an unsupported version."""
 
 
+DEVICE_KEPT_OUT = "device-kept-out"  # The error code for `by_owner`.
 GRANT = Command(
     "grant", GrantRequest, NodePermissions, "Grant permissions or tags to a member, or with `revoke` remove them.",
     actor="mesh", effect="update", requires=("documents",),

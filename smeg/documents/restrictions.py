@@ -32,6 +32,11 @@ class Restriction(Struct, frozen=True):
     since: int = 0
     """When `ends` was set."""
 
+    @property
+    def is_kept_out(self) -> bool:
+        """Whether `admin remove --undo` has ended the access. Every other end lies after the time when it is set."""
+        return self.ends == self.since
+
     def has_ended(self, wall: float) -> bool:
         return self.ends is not None and self.ends <= wall
 
@@ -44,7 +49,10 @@ class Restriction(Struct, frozen=True):
         # The restriction that ends first gives both times. A permanent one sorts last, and `since` breaks a tie.
         earlier = min(self, other, key=lambda each: (each.ends is None, each.ends, each.since))
         prefixes = tuple(sorted(_overlap(self.prefixes, other.prefixes)))
-        return Restriction(prefixes, self.exit and other.exit, earlier.ends, earlier.since)
+        since = earlier.since
+        if earlier.ends is not None and (self.is_kept_out or other.is_kept_out):
+            since = earlier.ends  # An earlier expiry must not hide the undo.
+        return Restriction(prefixes, self.exit and other.exit, earlier.ends, since)
 
 
 NO_RESTRICTION = Restriction()

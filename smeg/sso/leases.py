@@ -17,7 +17,7 @@ from smeg.client.devices import NewFiles, await_guest_tag, new_device
 from smeg.client.inviting import CODE_SECONDS, create_token
 from smeg.client.people import has_departed
 from smeg.client.rules_wait import await_guests_left_out
-from smeg.commands.admins import ADMIN_LIST, GRANT
+from smeg.commands.admins import ADMIN_LIST, DEVICE_KEPT_OUT, GRANT
 from smeg.commands.declaration import Ask
 from smeg.commands.devices import DeviceOptions
 from smeg.commands.invitations import CANCEL_TOKEN, LIST_TOKENS, NewToken
@@ -25,7 +25,7 @@ from smeg.commands.members import EVICT, MEMBERS
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.owners import OWNED_MACHINES, OwnedMachine
 from smeg.commands.rules import RULES
-from smeg.errors import LocalError, SmegError
+from smeg.errors import LocalError, SmegError, suppress_codes
 from smeg.model.settings import owners
 from smeg.model.settings.owners import GUEST
 from smeg.sso.device_pool import KEPT_DAYS, DevicePool
@@ -232,7 +232,8 @@ class Leases:
             self._ask(GRANT({"mesh": self.mesh, "node": machine["id"], "tags": list(tags), "revoke": revoke}))
 
     def _set_end(self, machine: OwnedMachine, seconds: int) -> None:
-        self._ask(GRANT({"mesh": self.mesh, "node": machine["id"], "lasts": seconds}))
+        with suppress_codes(DEVICE_KEPT_OUT):  # Only an admin lets it in again, and its owner can still sign in.
+            self._ask(GRANT({"mesh": self.mesh, "node": machine["id"], "lasts": seconds, "by_owner": True}))
 
 
 def _from_policy(machine: OwnedMachine) -> set[str]:

@@ -6,7 +6,12 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.keys import wireguard_text
+from smeg.model.settings import owners
+from smeg.sso.leases import Leases
+from smeg.sso.people import Person
+from smeg.sso.policy import load_policy
 from tests.access.company import Company
+from tests.mesh.admins_world import MESH
 from tests.mesh.worlds import refusal
 
 pytestmark = pytest.mark.slow
@@ -103,6 +108,45 @@ def test_a_device_that_is_kept_out_returns_with_a_new_key(hosts):
     ask_peer(admin, peer, "renew-device")
     admin.does("grant", "phone", "--lasts", "never")
     assert (peer.ports_for(thiefs), peer.ports_for(devices(admin)["phone"]["address"])) == (None, set())
+
+
+@pytest.mark.parametrize("lasts", ["1d", "1s"], ids=["running", "expired before the undo"])
+def test_only_a_command_that_names_a_kept_out_device_extends_it(hosts, monkeypatch, lasts):
+    admin, stolen, peer = hosts
+    monkeypatch.setattr("time.time", admin.runtime.wall)
+    ask_peer(stolen, peer, "add-device", "backdoor")
+    admin.does("grant", "backdoor", "--owner", "ada", "--lasts", lasts)
+    admin.does("grant", "phone", "--owner", "ada", "--lasts", "1s")
+    peer.world.run(5)
+    undo(admin)
+
+    def admitted():
+        peer.world.run(3)
+        return {name for name, row in devices(admin).items() if peer.ports_for(row["address"]) is not None}
+
+    said = admin.cli("extend-owner", "ada", "--lasts", "7d")
+    assert admitted() == {"phone"}
+    assert (said.exit_code, "backdoor" in said.stderr, "--undo" in said.stderr) == (3, True, True)
+
+    admin.does("grant", "backdoor", "--lasts", "1h")
+    assert admitted() == {"phone", "backdoor"}
+    assert "backdoor" in [each["name"] for each in admin.does("extend-owner", "ada", "--lasts", "7d")["extended"]]
+
+
+def test_the_sign_on_service_does_not_extend_a_kept_out_device(hosts, tmp_path):
+    admin, stolen, peer = hosts
+    person = Person("https://sso.example", "ada", "ada", 0, {}, {}, None)
+    ask_peer(stolen, peer, "add-device", "backdoor")
+    for name in ("backdoor", "phone"):
+        admin.do("grant", node=name, tags=[person.id, owners.NAME + person.name], lasts=1)
+    undo(admin)
+    leases = Leases(lambda call: admin._send(None, call, None), MESH, admin.runtime.wall)
+    policy = tmp_path / "policy.yaml"
+    policy.write_text("allow: {groups: [staff]}")
+    leases.extend(person, load_policy(policy))
+    peer.world.run(3)
+    admitted = {name: peer.ports_for(row["address"]) is not None for name, row in devices(admin).items()}
+    assert admitted == {"backdoor": False, "phone": True}
 
 
 def test_the_remote_devices_of_an_older_peer_are_listed(hosts):

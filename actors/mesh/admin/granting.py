@@ -24,7 +24,7 @@ from actors.mesh.devices.device_identity import change_tags
 from actors.mesh.devices.lost_devices import devices_of
 from actors.mesh.lookup import FoundDevice, as_known_node, as_member, find_node_or_device, resolved_tags
 from actors.mesh.member_versions import require_upgraded_members
-from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
+from smeg.commands.admins import DEVICE_KEPT_OUT, GRANT, GrantRequest, NodePermissions
 from smeg.commands.meshes import DEVICES_LOST
 from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id
@@ -196,6 +196,9 @@ def grant_to_device(
         raise LocalError("bad-argument", message, "give only --tag, --owner or --lasts")
 
     before = context.facts.settings.restriction_of_device(device)
+    if before.is_kept_out and arguments.get("by_owner"):
+        hint = "a thief may have its key: remove it, or renew it and then extend it with `smeg-cli grant NAME --lasts`"
+        raise LocalError(DEVICE_KEPT_OUT, "`admin remove --undo` has ended the access of this device", hint)
     restriction = restricting.with_requested_end(context, before, arguments)
     warnings = list(_check_device_end(context, peer, device, restriction)) if restricting.changes_end(arguments) else []
     is_revocation = arguments.get("revoke") is True

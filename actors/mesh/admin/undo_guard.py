@@ -187,7 +187,7 @@ class UndoGuard:
             restriction &= replace(NO_ACCESS, ends=None)
         if self._may_expire(entry):
             now = self._context.setting_signer.mesh_time()
-            restriction &= Restriction(ends=now, since=now)
+            restriction &= Restriction(ends=now, since=now)  # See `is_kept_out`.
             row = KeptOut(id=entry.id, name=entry.name)
             if action := self._undone_action(entry):
                 row["device_was"] = action
