@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from enum import Enum, auto
+from enum import Enum, StrEnum, auto
 from typing import Any
 
 from msgspec import Struct
@@ -112,6 +112,14 @@ class ShortNameOwner(Enum):
     OTHER_MESH = auto()
     UNDECIDED = auto()  # The resolver's reply is still unclear.
     LOCAL_NETWORK = auto()  # The name appeared while this host was a DNS server for the LAN.
+
+
+class ResolverKind(StrEnum):
+    """Which source of the host's resolver has won a short name. The values are saved."""
+
+    MAGIC_DNS = "magic-dns"
+    """Only an installed Tailscale, so the name is free again once that is removed."""
+    OTHER = "other-resolver"
 
 
 class ShortNameClash(Struct, frozen=True):

@@ -1,5 +1,5 @@
-"""Imitates what Tailscale does to a Linux host: its TUN interface, addresses, packet marks, policy routing, iptables
-chains and /etc/resolv.conf. `wireguard-go` carries the packets.
+"""Imitates what Tailscale does to a Linux host: its program, TUN interface, addresses, packet marks, policy routing,
+iptables chains and /etc/resolv.conf. `wireguard-go` carries the packets.
 
 It has no coordination server, DERP, NAT traversal or ACL, and does not use systemd-resolved. The real daemon answers
 at `MAGIC_DNS` itself. Here the tailnet's last machine does, so queries take the same route into the interface.
@@ -51,11 +51,20 @@ class Tailnet:
         self._endpoints = endpoints
         self._daemons: dict[Host, Process] = {}
         self._former_resolvers: dict[Host, str] = {}
+        for host in endpoints:
+            sh(host, "mkdir sbin; mount --bind sbin /usr/local/sbin")
+            self.install(host)
         *_, self._resolver = endpoints
         sh(self._resolver, f"ip address add {MAGIC_DNS} dev lo")
         records = [f"--host-record={host.name}.{DOMAIN},{addresses(host)[0]}" for host in endpoints]
         options = f"--listen-address={MAGIC_DNS} --bind-interfaces --local=/{DOMAIN}/ --server={upstream_dns}"
         self._resolver.start([*DNSMASQ.split(), *options.split(), *records])
+
+    def install(self, host: Host) -> None:
+        (host.folder / "sbin" / "tailscaled").touch(0o755)
+
+    def uninstall(self, host: Host) -> None:
+        (host.folder / "sbin" / "tailscaled").unlink()
 
     def up(self, host: Host) -> None:
         self._daemons[host] = host.start(["wireguard-go", "--foreground", INTERFACE])

@@ -292,14 +292,16 @@ def test_a_machine_in_both_does_not_let_the_tailnet_into_the_mesh(both):
 
 
 @pytest.mark.long
-def test_after_tailscale_is_gone_the_short_names_can_be_decided_again(both):
+def test_a_short_name_moves_to_the_mesh_when_tailscale_is_removed_but_not_while_it_is_down(both):
     laptop = both.laptop
     both.tailnet.down(laptop.host)
     try:
-        wait_until_resolved(laptop.host, "server", None)
-        sh(laptop.host, "rm state/short-names*.json")
-        laptop.stop(signal.SIGUSR1)
+        laptop.stop()
         laptop.start()
+        wait_until_resolved(laptop.host, "server.home.smeg", both.ipv4(both.server))
+        wait_until_resolved(laptop.host, "server", None)
+        both.tailnet.uninstall(laptop.host)
         wait_until_resolved(laptop.host, "server", both.ipv4(both.server))
     finally:
+        both.tailnet.install(laptop.host)
         both.tailnet.up(laptop.host)

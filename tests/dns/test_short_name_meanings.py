@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import socket
 import threading
 from pathlib import Path
@@ -11,15 +12,16 @@ import pytest
 
 from actors.control.reports.names.short_names import fqdn_only_names, short_name_notes
 from actors.dns.edges.short_names import LabelLookups
-from actors.dns.short_names import FORGET_AFTER, Lookup, MemberName, ShortNameOwners
+from actors.dns.short_names import FORGET_AFTER, Lookup, MemberName, ShortNameOwners, Tailscale
 from smeg.edges.disk.short_names_file import load_bindings, write_bindings
 from smeg.errors import Problem
-from smeg.messages import ShortNameClash, ShortNameOwner, ShortNamesDecided
+from smeg.messages import ResolverKind, ShortNameClash, ShortNameOwner, ShortNamesDecided
 from tests.helpers.nodes import wait_for
 
 WEB = MemberName("web", "id-of-home", "web.home.smeg")
 WEB_AT_WORK = MemberName("web", "id-of-work", "web.work.smeg")
-FREE, KNOWN, UNCLEAR = Lookup.FREE, Lookup.KNOWN, Lookup.UNCLEAR
+FREE, KNOWN, TAILNET, UNCLEAR = Lookup.FREE, Lookup.KNOWN, Lookup.TAILNET, Lookup.UNCLEAR
+ABSENT, PARTIAL, RUNNING = Tailscale.ABSENT, Tailscale.PARTIAL, Tailscale.RUNNING
 
 
 def outcome(meanings: ShortNameOwners, lookup: Lookup | None, *names: MemberName, now: float = 0.0):
@@ -50,6 +52,61 @@ def test_the_first_clear_answer_counts_also_after_restarts(lookups, in_hosts_fil
         found = outcome(meanings, lookup, WEB)
         write_bindings(tmp_path / "file", meanings.remembered)
     assert found == expected
+
+
+@pytest.mark.parametrize("in_hosts_file", [True, False])
+@pytest.mark.parametrize(
+    ("saved", "history", "goes_to_member"),
+    [
+        pytest.param({}, [(TAILNET, RUNNING)], True, id="only MagicDNS"),
+        pytest.param({}, [(TAILNET, RUNNING), (FREE, PARTIAL)], True, id="stopped first"),
+        pytest.param({}, [(TAILNET, RUNNING), (TAILNET, ABSENT)], True, id="a cached answer"),
+        pytest.param({}, [(KNOWN, RUNNING), (TAILNET, RUNNING)], False, id="a LAN first"),
+        pytest.param({}, [(TAILNET, RUNNING), (KNOWN, PARTIAL), (TAILNET, RUNNING)], False, id="a LAN later"),
+        pytest.param({}, [(TAILNET, ABSENT)], False, id="a LAN with such addresses"),
+        pytest.param({}, [(TAILNET, PARTIAL)], False, id="in a container"),
+        pytest.param({"web": ""}, [(TAILNET, RUNNING)], True, id="1.9.0, MagicDNS"),
+        pytest.param({"web": ""}, [(KNOWN, RUNNING), (TAILNET, RUNNING)], False, id="1.9.0, a LAN"),
+        pytest.param({"web": ""}, [(FREE, RUNNING)], False, id="1.9.0, another network"),
+    ],
+)
+def test_removing_tailscale_frees_the_names_that_only_it_knew(
+    saved, history, goes_to_member, in_hosts_file, tmp_path: Path
+) -> None:
+    file = tmp_path / "file"
+    file.write_text(json.dumps({"names": saved}))
+
+    def is_assigned_after_restart(lookup: Lookup, tailscale: Tailscale) -> bool:
+        meanings = ShortNameOwners(load_bindings(file)[0], in_hosts_file)
+        if tailscale is ABSENT:
+            meanings.release_magic_dns_names({"web": lookup})
+        for now in (0, FORGET_AFTER):
+            decision = meanings.decide([WEB], {"web": lookup}, now, tailscale=tailscale)
+        write_bindings(file, meanings.remembered)
+        return "web" in decision.assigned
+
+    for lookup, tailscale in history:
+        assert not is_assigned_after_restart(lookup, tailscale)
+    assert is_assigned_after_restart(FREE, ABSENT) == goes_to_member
+
+
+def test_after_a_rollback_the_names_of_every_resolver_stay_taken(tmp_path: Path) -> None:
+    write_bindings(tmp_path / "file", {"web": ResolverKind.MAGIC_DNS, "mail": ResolverKind.OTHER, "db": WEB.mesh})
+    assert json.loads((tmp_path / "file").read_text())["names"] == {"web": "", "mail": "", "db": WEB.mesh}
+
+
+def test_a_name_is_of_the_tailnet_only_if_no_other_search_domain_has_it(monkeypatch, tmp_path: Path) -> None:
+    known = {
+        b"web.tailnet.test.": ["100.101.0.1", "fd7a:115c:a1e0::1"],
+        b"mail.tailnet.test.": ["100.101.0.2"],
+        b"mail.lan.test.": ["192.0.2.2"],
+    }
+    monkeypatch.setattr(
+        "socket.getaddrinfo", lambda name, *_, **__: [(0, 0, 0, "", (each, 0)) for each in known.get(name, ())]
+    )
+    (tmp_path / "resolv.conf").write_text("search tailnet.test lan.test\n")
+    names = LabelLookups(lambda: None, tmp_path / "resolv.conf")
+    wait_for("both are answered", lambda: names.refresh({"web", "mail"}, (), 0) == {"web": TAILNET, "mail": KNOWN}, 60)
 
 
 def test_a_name_stays_with_its_mesh_in_whatever_order_the_meshes_start() -> None:

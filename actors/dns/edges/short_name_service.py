@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable
 from ipaddress import ip_network
 from pathlib import Path
 
-from actors.dns.edges.short_names import LabelLookups
-from actors.dns.short_names import Assignment, MemberName, ShortNameOwners
+from actors.dns.edges.short_names import LabelLookups, find_tailscale
+from actors.dns.short_names import Assignment, MemberName, ShortNameOwners, Tailscale
 from actors.runtime.base import Actor
 from smeg import messages as m
 from smeg.dns.zone import Zone
@@ -51,7 +51,7 @@ class ShortNameManager:
             self._load_again()
         # The owners are settled when no unused name is waiting to be forgotten.
         is_current = self._owners.is_settled and self._save_problem is None and self._lookups.is_current(now)
-        if self._assigned_stamp != self._zone.state_stamp or not is_current:
+        if self._assigned_stamp != self._zone.state_stamp or not is_current or self._has_names_to_release():
             self._assignment = self._recompute(now)
             self._assigned_stamp = self._zone.state_stamp
         return self._assignment
@@ -73,6 +73,10 @@ class ShortNameManager:
     def close(self) -> None:
         self._lookups.close()
 
+    def _has_names_to_release(self) -> bool:
+        """Removing a stopped Tailscale changes neither the zone nor the resolver, so nothing else would notice it."""
+        return m.ResolverKind.MAGIC_DNS in self._owners.remembered.values() and find_tailscale() is Tailscale.ABSENT
+
     def _load_again(self) -> None:
         """If the file has become readable, its bindings win over those that were made meanwhile."""
         self._saved_bindings, self._damage = load_bindings(self._path)
@@ -91,9 +95,13 @@ class ShortNameManager:
         # It is no conflict if the resolver returns the same address as the mesh, as for an office's printer.
         host_addresses = {ip_network(addresses[0]) for _, _, addresses in entries if addresses[0].version == 4}
         lookups = self._lookups.refresh(labels, [*mesh_networks, *host_addresses], now)
+        tailscale = find_tailscale()
+        if tailscale is Tailscale.ABSENT:
+            self._owners.release_magic_dns_names(lookups)
         new_labels = labels - self._owners.remembered.keys()
         # Whether this host serves DNS matters only for new labels, so it is not checked otherwise.
-        assignment = self._owners.decide(names, lookups, now, serves_dns=bool(new_labels) and self._serves_dns())
+        serves_dns = bool(new_labels) and self._serves_dns()
+        assignment = self._owners.decide(names, lookups, now, serves_dns, tailscale)
         self.awaits_resolver = bool(labels - lookups.keys() - self._owners.remembered.keys())
         self._save()
         return assignment

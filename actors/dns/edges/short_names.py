@@ -10,16 +10,17 @@ import secrets
 import socket
 import time
 from collections.abc import Callable, Collection
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from math import inf
 from pathlib import Path
 from threading import Lock, Thread
 
 from msgspec import Struct, field
 
-from actors.dns.short_names import Lookup
+from actors.dns.short_names import Lookup, Tailscale
 from smeg.dns.zone_meshes import SHORT_LABEL
 from smeg.edges.dns.host_resolver import addresses_of, read_or_empty
+from smeg.edges.system.commands import find_program
 
 CACHE_TIME = 300.0
 """The TTL of a result, in seconds."""
@@ -33,6 +34,7 @@ _MAX_LOOKUPS_PER_SECOND = 1.0
 MAX_LOOKUPS = 8
 """Concurrent lookups. Some resolvers take seconds to return NXDOMAIN."""
 Network = IPv4Network | IPv6Network
+_TAILNET_RANGES = (IPv4Network("100.64.0.0/10"), IPv6Network("fd7a:115c:a1e0::/48"))
 
 
 class _Cache(Struct):
@@ -141,6 +143,14 @@ class LabelLookups:
             self._on_result()
 
 
+def find_tailscale() -> Tailscale:
+    has_program = find_program("tailscaled") is not None
+    has_interface = any(name.startswith("tailscale") for _, name in socket.if_nameindex())
+    if has_program and has_interface:
+        return Tailscale.RUNNING
+    return Tailscale.PARTIAL if has_program or has_interface else Tailscale.ABSENT
+
+
 def search_domains(resolv_conf: str) -> tuple[str, ...]:
     """The search list by resolv.conf(5): the last `search` or `domain` line, or else the hostname's domain. The
     daemon's own search domain is omitted. This must predict glibc's lookups, so `#` within a line starts no comment."""
@@ -154,8 +164,9 @@ def search_domains(resolv_conf: str) -> tuple[str, ...]:
 
 
 def _look_up(label: str, domains: tuple[str, ...], mesh_networks: tuple[Network, ...]) -> Lookup:
-    """`KNOWN` if the label resolves to an address outside the meshes, and `FREE` if it certainly does not."""
+    """`KNOWN` or `TAILNET` if the label resolves to an address outside the meshes, `FREE` if it certainly does not."""
     result = Lookup.FREE
+    is_in_tailnet = False
     suffixes = [f".{domain}." for domain in domains] + ["."]
     for suffix in suffixes:
         found = addresses_of(label + suffix)
@@ -164,10 +175,17 @@ def _look_up(label: str, domains: tuple[str, ...], mesh_networks: tuple[Network,
             # A random label detects resolvers that answer every name, such as wildcard zones and captive portals.
             random_label = f"smeg-{secrets.token_hex(6)}"
             wildcard_addresses = set(addresses_of(random_label + suffix) or ())
-            if not foreign <= wildcard_addresses:
+            if foreign <= wildcard_addresses:
+                result = Lookup.UNCLEAR
+            elif all(map(_is_tailnet_address, foreign)):
+                is_in_tailnet = True  # The LAN's search domain comes later, and may have the name too.
+            else:
                 return Lookup.KNOWN
-            result = Lookup.UNCLEAR
         elif found is None and suffix != ".":
             # An error for the bare label is ignored, because many resolvers fail on single-label queries.
             result = Lookup.UNCLEAR
-    return result
+    return Lookup.TAILNET if is_in_tailnet else result
+
+
+def _is_tailnet_address(address: IPv4Address | IPv6Address) -> bool:
+    return any(address in each for each in _TAILNET_RANGES)

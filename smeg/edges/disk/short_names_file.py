@@ -1,6 +1,9 @@
 """Reads and writes `short-names.json`, which pins what each single-label host name refers to on this host.
 
 The first binding of a name wins, so that members and LAN hosts cannot hijack each other (`actors/dns/short_names.py`).
+
+`names` has an empty owner for each name of the host's resolver, and `resolvers` has its `ResolverKind`, if that is
+known. Release 1.9.0 would take any other owner for a mesh that it has left, and give the name to a member.
 """
 
 from __future__ import annotations
@@ -8,16 +11,25 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
+import msgspec
 import orjson
 
 from smeg.edges.disk.loader import load, save
 from smeg.edges.disk.state_files import DNS_SHORT_NAMES, SHORT_NAMES, StateFile
+from smeg.messages import ResolverKind
 from smeg.model.storage.damage import Damage
 from smeg.util.replacing import replace
 
 FILE = SHORT_NAMES.name
 DNS_SERVER_FILE = DNS_SHORT_NAMES.name
 """Used by the daemon's DNS server if the hosts file already uses `FILE`."""
+
+
+class _Contents(msgspec.Struct):
+    """Unknown fields are ignored."""
+
+    names: dict[str, str]
+    resolvers: dict[str, ResolverKind] = {}
 
 
 def load_bindings(path: Path) -> tuple[dict[str, str], Damage | None]:
@@ -28,7 +40,9 @@ def load_bindings(path: Path) -> tuple[dict[str, str], Damage | None]:
 
 def write_bindings(path: Path, bindings: Mapping[str, str]) -> None:
     """Raises `LocalError` (`store-failed`)."""
-    save(path.parent, _row(path), _parse, orjson.dumps({"names": bindings}, option=orjson.OPT_SORT_KEYS) + b"\n")
+    resolvers = {label: owner for label, owner in bindings.items() if owner in ResolverKind}
+    contents = {"names": {**bindings, **dict.fromkeys(resolvers, "")}, "resolvers": resolvers}
+    save(path.parent, _row(path), _parse, orjson.dumps(contents, option=orjson.OPT_SORT_KEYS) + b"\n")
 
 
 def _row(path: Path) -> StateFile:
@@ -37,8 +51,8 @@ def _row(path: Path) -> StateFile:
 
 
 def _parse(data: bytes) -> dict[str, str]:
-    """Unknown fields are ignored."""
-    match orjson.loads(data):
-        case {"names": dict(names)} if all(isinstance(target, str) for target in names.values()):
-            return names
-    raise ValueError("it has no list of names")
+    try:
+        contents = msgspec.convert(orjson.loads(data), _Contents)
+    except msgspec.ValidationError:
+        raise ValueError("it has no list of names") from None
+    return {label: owner or contents.resolvers.get(label, "") for label, owner in contents.names.items()}
