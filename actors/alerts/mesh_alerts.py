@@ -35,6 +35,8 @@ class Files(Protocol):
 
     def save(self, mesh: str, saved: SavedAlerts) -> None: ...
 
+    def expect(self, mesh: str) -> None: ...
+
 
 class _Test(Struct, frozen=True):
     """A `notify add` that waits for the answer to its test message."""
@@ -138,6 +140,8 @@ class MeshAlerts:
 
     def _load(self, now: float) -> None:
         self._on_disk, self._damage = self._files.load(self._id)
+        if self._on_disk.added is not None:
+            self._files.expect(self._id)  # The file may be from a backup or an older release.
         self._disk_retry_at = now + DISK_RETRY_SECONDS
         subscription = self._configured or self._on_disk.added
         self._sender = Sender(subscription, self._on_disk, self._mesh, now) if subscription is not None else None

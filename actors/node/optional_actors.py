@@ -102,7 +102,8 @@ def _notify_actor(runtime: Runtime, config: Config) -> OptionalActor:
         return NotifyActor(runtime, node_key(keys.identity), config, files, partial(perform_in_thread, config))
 
     by_mesh = {mesh: values["notify"] for mesh, values in config.meshes.items() if "notify" in values}
-    has_file = bool(glob(f"{state_files.MESHES}/*/{state_files.ALERTS.name}", root_dir=config.state_dir))
+    alert_files = (state_files.ALERTS, state_files.ALERTS_ADDED)
+    has_file = any(glob(f"{state_files.MESHES}/*/{file.name}", root_dir=config.state_dir) for file in alert_files)
     is_in_use = bool(config.notify) or any(by_mesh.values()) or has_file
     return ActorOnDemand(make, depends_on=(config.notify, by_mesh), is_in_use=is_in_use)
 

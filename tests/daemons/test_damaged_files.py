@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import stat
@@ -199,3 +200,22 @@ def test_the_clean_up_removes_the_interface_of_a_damaged_mesh(admin: Node) -> No
     admin.host.run(["smeg-node", "--config", "node.yaml", "--clean-up"], timeout=120)
     # A killed daemon leaves the files of its control socket.
     wait_for_value("nothing is left", lambda: [each for each in left_over(admin) if each[:5] != "file "], [], 10)
+
+
+def test_a_lost_webhook_is_reported_until_alerts_are_turned_off(admin: Node) -> None:
+    (folder,) = admin.host.folder.glob("state/meshes/*/")
+    file = folder / "notify.json"
+    admin.stop()
+    # As a backup or release 1.9.0 leaves it. Nothing listens on this port in the host's own network namespace.
+    webhook = {"url": "http://127.0.0.1:8080/", "format": "text", "watch": [], "ignore": [], "after": 180}
+    file.write_text(json.dumps({"webhook": webhook, "bindings": {}, "reported": [], "reported_to": ""}))
+    admin.start()
+    wait_for("the webhook is in use", lambda: admin.call("notify-list")["webhooks"], 30)
+
+    admin.stop()
+    file.unlink()
+    admin.start()
+    wait_for("the loss is shown", lambda: "notify.json is missing" in str(admin.call("status")["problems"]), 30)
+    admin.cli("notify", "off")
+    wait_for_value("the problems", admin.problems, [], 30)
+    assert not any(folder.glob("notify*"))

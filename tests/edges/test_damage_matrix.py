@@ -22,7 +22,7 @@ from tests.helpers.nodes import GENEROUS, Node
 UNREPORTED, WEAKER = {"a change is not reported"}, {"a guard is weaker"}
 WITHOUT_WITNESS = (
     "renamed", "shares.json", "accepted-names", "short-names.json", "short-names-dns.json", "ended.json",
-    "manifest.json", "root.key", "api.token", "api.token.sign-ins", "proxy-password", "devices.json", "notify.json",
+    "manifest.json", "root.key", "api.token", "api.token.sign-ins", "proxy-password", "devices.json",
 )  # fmt: skip
 EXCEPTIONS = {
     **{(name, "missing"): UNREPORTED for name in WITHOUT_WITNESS},
@@ -33,7 +33,7 @@ EXCEPTIONS = {
 
 LEFT_OUT_OF_BACKUPS = {
     "state.db-wal", "lock", "last-host", "machine.json", "sysctls.json", "exit.nft", "exit.nft.lifted", "ended.json",
-    "endpoints", "api.token.sign-ins",
+    "endpoints", "api.token.sign-ins", "notify-added",
 }  # fmt: skip
 
 

@@ -1,10 +1,13 @@
 """Reads and writes a mesh's `notify.json`: the webhook from `notify add`, and what was reported to it.
 
 The file is in the mesh's folder, so it ends with the membership. No error quotes it, because the URL is a password.
+A marker is written after an added webhook and removed before it, so a marker without the file proves a loss.
 """
 
 from __future__ import annotations
 
+import os
+from contextlib import suppress
 from pathlib import Path
 from typing import Annotated
 
@@ -14,7 +17,9 @@ from msgspec import Meta, Struct
 from smeg.commands.argument_limits import LONGEST_ALERT_DELAY, SHORTEST_ALERT_DELAY
 from smeg.documents.keys import NodeKey
 from smeg.edges.disk import loader
-from smeg.edges.disk.state_files import ALERTS, MESHES
+from smeg.edges.disk.files import PRIVATE_FILE, remove_file, write_file
+from smeg.edges.disk.state_files import ALERTS, ALERTS_ADDED, MESHES
+from smeg.errors import LocalError
 from smeg.model.alerts.formats import formats_to_try
 from smeg.model.alerts.subscription import Outage, SavedAlerts, Subscription
 from smeg.model.alerts.webhook import BodyFormat, webhook_url
@@ -49,15 +54,32 @@ class AlertsFiles:
 
     def load(self, mesh: str) -> tuple[SavedAlerts, Damage | None]:
         """Empty without a usable file."""
-        saved, damage = loader.load(self._meshes / mesh, ALERTS, _parse)
+        saved, damage = loader.load(self._meshes / mesh, ALERTS, _parse, is_expected=self._is_expected(mesh))
         return saved or SavedAlerts(), damage
 
     def save(self, mesh: str, saved: SavedAlerts) -> None:
         """An empty value removes the file. Raises `LocalError`."""
+        if saved.added is None and self._is_expected(mesh):
+            remove_file(self._marker(mesh))
         if saved == SavedAlerts():
             loader.remove(self._meshes / mesh, ALERTS, _parse)
         else:
             loader.save(self._meshes / mesh, ALERTS, _parse, _encode(saved))
+        if saved.added is not None:
+            self.expect(mesh)
+
+    def expect(self, mesh: str) -> None:
+        """From now on, a missing file counts as damaged."""
+        if not self._is_expected(mesh):
+            # Alerts work without the marker, and the next start or save tries again.
+            with suppress(LocalError):
+                write_file(self._marker(mesh), b"", PRIVATE_FILE)
+
+    def _is_expected(self, mesh: str) -> bool:
+        return os.path.lexists(self._marker(mesh))
+
+    def _marker(self, mesh: str) -> Path:
+        return self._meshes / mesh / ALERTS_ADDED.name
 
 
 def _encode(saved: SavedAlerts) -> bytes:

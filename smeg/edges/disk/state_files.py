@@ -155,6 +155,9 @@ MESH_FILES = (
     ALERTS := StateFile(
         "notify.json", Format.JSON, Policy.SETTING,
         "The webhook from `notify add`, and the outages that were reported or are still owed.", remedy="alerts"),
+    ALERTS_ADDED := StateFile(
+        "notify-added", Format.MARKER, Policy.CACHE, "`notify.json` must exist.",
+        never_follows_links=True, in_backup=False),
     BRIDGED := StateFile("bridged", Format.MARKER, Policy.SETTING, "`bridge on` has chosen this mesh.",
                          never_follows_links=True),
     ENDPOINTS := StateFile("endpoints", Format.TEXT, Policy.CACHE, "The endpoints that have worked.", in_backup=False),
