@@ -37,7 +37,8 @@ def check_files(machine: Machine, folder: str) -> None:
 
 def check_only_configuration_and_keys_are_left(machine: Machine, before: set[str]) -> None:
     """`before` is what `Machine.changed_files` returned before the installation. nftables may have come since then."""
-    assert traces_in_the_running_system(machine) == []
+    traces = traces_in_the_running_system(machine)
+    assert not traces, traces
     machine.run("ls /var/lib/smegmesh/state.db /etc/smegmesh/node.yaml")
     listed = machine.run("cat /var/lib/dpkg/info/*.list").splitlines()
     of_debian = {top + path for path in listed if "smeg" not in path for top in ("", "/usr")}

@@ -202,8 +202,9 @@ def test_the_room_for_an_upload_counts_until_the_folder_is_there(bed: Bed) -> No
 
 def test_the_installer_and_make_install_wait_for_apt_and_say_so(bed: Bed) -> None:
     (one,) = bed.boot("one", packages=[BARE])
-    one.put(packages.TOP / PACKAGING, "/root/packaging")
-    of_make = "sh /root/packaging/needs.sh programs nft:nftables"
+    for path in (PACKAGING, ".python-version"):
+        one.put(packages.TOP / path, f"/root/{path}")
+    of_make = f"sh /root/{PACKAGING}/needs.sh programs nft:nftables"
     for lock, command in {
         "lib/apt/lists/lock": unpack_tar(one),
         "lib/dpkg/lock-frontend": of_make,

@@ -535,6 +535,13 @@ confirm() {
 }
 
 # This runs no program of the version that it leaves. After an interruption it can be run again.
+# Versions before 2.0 would neither read nor remove these tables, and the kernel would go on recording.
+remove_connection_logs() {
+  has nft || return 0
+  nft list tables | sed -n 's/^table inet smeg-connections-/delete &/p' | nft -f - ||
+    echo "note: the tables smeg-connections-* stay until the next boot" >&2
+}
+
 go_back() {
   [ -d "$versions/previous" ] || fail "$versions has no earlier version"
   before=$(readlink "$versions/previous")
@@ -552,6 +559,7 @@ go_back() {
     fi
     restart_service || restarted=no
   fi
+  case ${before##*/} in [01].*) remove_connection_logs ;; esac
   remove_timer
   rm "$versions/previous"
   [ $restarted = yes ] || fail "smegmesh ${before##*/} is installed again, but restarting the service has failed" \
