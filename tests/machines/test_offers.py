@@ -58,7 +58,8 @@ def settings(machine: Machine) -> list[str]:
 
 
 def tables_and_routing_rules(machine: Machine) -> list[str]:
-    return sorted(machine.run("nft list tables; ip -4 rule; ip -6 rule").splitlines())
+    listed = machine.run("nft list tables; ip -4 rule; ip -6 rule")
+    return sorted(re.sub(r"\.\d+\.held", ".PID.held", listed).splitlines())
 
 
 @pytest.mark.parametrize(
