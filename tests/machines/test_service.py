@@ -103,5 +103,7 @@ def test_the_watchdog_restarts_a_daemon_that_hangs_and_no_other(pair: list[Machi
     main_pid = "systemctl show --property=MainPID --value smeg-node"
     hung, well = one.run(main_pid).strip(), two.run(main_pid)
     one.run(f"kill -STOP {hung}")
-    wait_for("another daemon answers", lambda: one.succeeds("smeg-cli --timeout 5 members"), 90)
-    assert (one.run(main_pid).strip() != hung, two.run(main_pid)) == (True, well)
+    # The watchdog lets the old daemon continue, and it may answer while it prints its stacks.
+    wait_for("another daemon starts", lambda: one.run(main_pid).strip() not in (hung, "0"), 90)
+    one.eventually("smeg-cli members")
+    assert two.run(main_pid) == well
