@@ -88,7 +88,7 @@ class ConnectionLogs:
             self._tables[mesh] = NftablesTable("inet", name, has_large_sets=True)
             self._tables[mesh].adopt()
         keeping_sets = f"flush table inet {name}\ntable inet {name} {{\n{chains}}}\n"
-        return self._tables[mesh].ensure(log_sets() + chains, update=keeping_sets)
+        return self._tables[mesh].ensure(log_sets() + chains, update=keeping_sets, rewrites_chains=True)
 
     def _listing(self, mesh: str, oldest: float) -> ConnectionLog:
         began, cached = self._listings.get(mesh, (oldest, None))

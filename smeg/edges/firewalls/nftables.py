@@ -11,6 +11,7 @@ import re
 from functools import partial
 
 from smeg.edges.firewalls.foreign_changes import foreign_generation, own_transaction
+from smeg.edges.netlink.host_watch import nftables_generation
 from smeg.edges.netlink.nftables_objects import has_table
 from smeg.edges.system.commands import CommandResult, run
 from smeg.problems.nftables import NftError
@@ -54,16 +55,23 @@ class NftablesTable:
         """The table as nftables listed it after that."""
         self._generation = 0
         """The `foreign_generation` at the last listing."""
+        self._is_in_doubt = False
+        """Whether another process has changed nftables between loading and listing, so the listing may show damage."""
 
-    def ensure(self, rules: str, update: str = "", preamble: str = "") -> NftError | None:
+    def ensure(
+        self, rules: str, update: str = "", preamble: str = "", rewrites_chains: bool = False
+    ) -> NftError | None:
         """Make the table contain exactly these rules, or remove it if there are none.
 
         `update` is an incremental `nft` script from the previous rules to these. If it is empty or fails, the whole
-        table is replaced. `preamble` is a script to run before that, in the same transaction."""
+        table is replaced. `preamble` is a script to run before that, in the same transaction. `rewrites_chains` says
+        that `update` replaces all rules, and so also repairs them."""
         if rules == self._rules and not preamble and self.is_intact():
             return None
 
-        can_update = bool(update) and not preamble and self.is_intact()
+        was_in_doubt = self._is_in_doubt
+        can_update = bool(update) and not preamble and (self.is_intact() or (was_in_doubt and rewrites_chains))
+        before = nftables_generation()
         if can_update and not own_transaction(partial(_load, update)):
             error = None
         else:
@@ -73,6 +81,8 @@ class NftablesTable:
         self._rules = None if error else rules
         self._generation = foreign_generation()
         self._listing = self._list()
+        # The second time is trusted, or a program that reacts to each change of nftables would cause endless loads.
+        self._is_in_doubt = not was_in_doubt and nftables_generation() > before + 1
         return error
 
     def adopt(self) -> None:
@@ -87,7 +97,7 @@ class NftablesTable:
 
     def is_intact(self) -> bool:
         """Whether the table is still as it was loaded. A positive result is cached until a foreign change."""
-        if self._rules is None:
+        if self._rules is None or self._is_in_doubt:
             return False
         if self._rules and not self._listing:
             # Another process removed the table before it could be listed.

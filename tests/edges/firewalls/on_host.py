@@ -50,6 +50,26 @@ def check_that_only_foreign_changes_cause_listings() -> None:
     assert not first.is_intact()
 
 
+def check_that_damage_before_the_listing_is_repaired() -> None:
+    run, rules = nftables.run, chain("test", ["tcp dport 22 accept"])
+    damages = ["flush chain inet smeg-test test"]
+
+    def run_then_damage(argv, *arguments, **named):
+        result = run(argv, *arguments, **named)
+        if "-f" in argv and damages:
+            subprocess.run(["nft", damages.pop()], check=True)
+        return result
+
+    nftables.run = run_then_damage
+    table = NftablesTable("inet", "smeg-test")
+    assert table.ensure(rules) is None
+    assert not table.is_intact()
+    damages.append("add table inet other")
+    assert table.ensure(rules) is None
+    assert "dport 22" in run(["nft", "list ruleset"]).output
+    assert table.is_intact(), "a program that reacts to each load causes no endless loop"
+
+
 def check_that_a_table_is_restored() -> None:
     def nft(*words):
         return subprocess.run(["nft", *words], capture_output=True, text=True).stdout
