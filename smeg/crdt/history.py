@@ -43,11 +43,13 @@ def entries(store: DocumentStore) -> list[HistoryEntry]:
     return sorted(unsorted, key=_order)
 
 
-def _order(entry: HistoryEntry) -> tuple[int, str, bytes, int, bytes, str]:
+def _order(entry: HistoryEntry) -> tuple[int, str, bytes, int, bytes, tuple[str, str, bytes]]:
+    # One command may change several devices or records in the same way.
+    rest = entry.detail, entry.name, entry.device
     if isinstance(entry.what, DeviceChange):
         # Within one second, a peer's log has the order of a device's events.
-        return entry.at, DeviceChange.ADDED, entry.name.encode(), entry.version, entry.by, entry.detail
-    return entry.at, entry.what, entry.about, entry.version, entry.by, entry.detail
+        return entry.at, DeviceChange.ADDED, entry.name.encode(), entry.version, entry.by, rest
+    return entry.at, entry.what, entry.about, entry.version, entry.by, rest
 
 
 def _node_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
