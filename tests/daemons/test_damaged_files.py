@@ -194,14 +194,6 @@ def test_a_lost_former_key_costs_only_its_own_interface(admin: Node, server: Nod
     assert "former.key is damaged" in server.log()
 
 
-def test_the_clean_up_removes_the_interface_of_a_damaged_mesh(admin: Node) -> None:
-    admin.kill9()
-    damage(file_of(admin, "mesh.json"), "missing")
-    admin.host.run(["smeg-node", "--config", "node.yaml", "--clean-up"], timeout=120)
-    # A killed daemon leaves the files of its control socket.
-    wait_for_value("nothing is left", lambda: [each for each in left_over(admin) if each[:5] != "file "], [], 10)
-
-
 def test_a_lost_webhook_is_reported_until_alerts_are_turned_off(admin: Node) -> None:
     (folder,) = admin.host.folder.glob("state/meshes/*/")
     file = folder / "notify.json"
@@ -219,3 +211,11 @@ def test_a_lost_webhook_is_reported_until_alerts_are_turned_off(admin: Node) -> 
     admin.cli("notify", "off")
     wait_for_value("the problems", admin.problems, [], 30)
     assert not any(folder.glob("notify*"))
+
+
+def test_the_clean_up_removes_the_interface_of_a_damaged_mesh(admin: Node) -> None:
+    admin.kill9()
+    damage(file_of(admin, "mesh.json"), "missing")
+    admin.host.run(["smeg-node", "--config", "node.yaml", "--clean-up"], timeout=120)
+    # A killed daemon leaves the files of its control socket.
+    wait_for_value("nothing is left", lambda: [each for each in left_over(admin) if each[:5] != "file "], [], 10)
