@@ -197,7 +197,7 @@ def grant_to_device(
 
     before = context.facts.settings.restriction_of_device(device)
     if before.is_kept_out and arguments.get("by_owner"):
-        hint = "a thief may have its key: remove it, or renew it and then extend it with `smeg-cli grant NAME --lasts`"
+        hint = "a thief may have its key: remove it, or renew it and then run `smeg-cli grant NAME --lasts 30d`"
         raise LocalError(DEVICE_KEPT_OUT, "`admin remove --undo` has ended the access of this device", hint)
     restriction = restricting.with_requested_end(context, before, arguments)
     warnings = list(_check_device_end(context, peer, device, restriction)) if restricting.changes_end(arguments) else []
