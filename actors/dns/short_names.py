@@ -44,7 +44,7 @@ class Lookup(Enum):
 
 
 class Tailscale(Enum):
-    """What this host has of Tailscale: its program and its interface."""
+    """Tailscale's presence on this host, judged by its program and its interface."""
 
     ABSENT = auto()
     PARTIAL = auto()

@@ -70,7 +70,7 @@ class NftablesTable:
             return None
 
         was_in_doubt = self._is_in_doubt
-        can_update = bool(update) and not preamble and (self.is_intact() or (was_in_doubt and rewrites_chains))
+        can_update = bool(update) and not preamble and self._suits_update(rewrites_chains)
         before = nftables_generation()
         if can_update and not own_transaction(partial(_load, update)):
             error = None
@@ -84,6 +84,10 @@ class NftablesTable:
         # The second time is trusted, or a program that reacts to each change of nftables would cause endless loads.
         self._is_in_doubt = not was_in_doubt and nftables_generation() > before + 1
         return error
+
+    def _suits_update(self, rewrites_chains: bool) -> bool:
+        """An update keeps the table's damage, unless it replaces all rules."""
+        return rewrites_chains if self._is_in_doubt else self.is_intact()
 
     def adopt(self) -> None:
         """Let the next `ensure` try its `update` on the table that an earlier daemon may have left."""
