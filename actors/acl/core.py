@@ -28,12 +28,13 @@ from typing import NamedTuple
 from msgspec import Struct, field
 
 from smeg import messages as m
+from smeg.acl.address_sets import AddressSets
 from smeg.acl.crossings import Crossings, crossings
 from smeg.acl.effective_rules import EffectiveRules, bridged_prefixes, effective_rules
 from smeg.acl.entities import Entity, Network, member_entities, other_entities, protected_entities
 from smeg.acl.in_memory import DryRunRulesTable
 from smeg.acl.log_table import log_chains
-from smeg.acl.named_members import NamedMembers
+from smeg.acl.member_classes import MemberClasses
 from smeg.acl.nft_table import open_filter, rules_filter
 from smeg.acl.senders import Senders, senders
 from smeg.acl.targets import Targets, targets
@@ -42,6 +43,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import exported_device_network
+from smeg.model.host_setup.host_plan import Filter
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.enforced_rules import (
     FallbackPolicy,
@@ -78,17 +80,18 @@ class _Enforcement(NamedTuple):
 class _CompiledAccess(Struct):
     """Caches who may reach this node's addresses (`targets`), and what it and its devices may reach (`senders`)."""
 
-    named_members: NamedMembers | None = None
+    member_classes: MemberClasses | None = None
     inputs: tuple[EffectiveRules, Sequence[Entity], tuple[Network, ...], tuple[Network, ...]] | None = None
     targets: Targets = ()
     senders: Senders = field(default_factory=Senders)
     crossings: Crossings | None = None
     networks: tuple[Network, ...] = ()
+    address_sets: AddressSets = field(default_factory=AddressSets)
 
     def update(self, mesh_id: str, facts: MeshFacts, rules: EffectiveRules, own: NodeKey) -> None:
-        if self.named_members is None or self.named_members.rules != rules:
-            self.named_members = NamedMembers(rules, own)
-        entities = self.named_members.relevant(member_entities(facts), other_entities(facts))
+        if self.member_classes is None or self.member_classes.rules != rules:
+            self.member_classes = MemberClasses(rules, own)
+        entities = self.member_classes.reduce(member_entities(facts), other_entities(facts))
         # Devices from `export --static` have an IPv4 network of their own.
         networks = overlay_prefix(mesh_id), facts.network, exported_device_network(mesh_id)
         bridged = bridged_prefixes(facts) if rules.expects_guests else ()
@@ -99,6 +102,10 @@ class _CompiledAccess(Struct):
             self.targets = targets(access, own, networks)
             self.senders = senders(access, own, networks)
             self.crossings = crossings(access, bridged, own) if rules.expects_guests else None
+
+    def table(self, interface: str, former: str, gossip_port: int) -> Filter:
+        compiled = self.networks, self.senders, self.crossings
+        return rules_filter(interface, self.targets, gossip_port, former, *compiled, self.address_sets)
 
 
 class _Mesh(Struct):
@@ -318,12 +325,7 @@ class Rules(Scheduled):
         inputs = interface, former, version, allowed, self._gossip_port, access.networks, access.senders, across
         if (inputs, guests, rules.lists_addresses, mesh.needs_nftables) == mesh.last_sent:
             return
-        if allowed is None:
-            wanted = open_filter(interface, former)
-        else:
-            wanted = rules_filter(
-                interface, allowed, self._gossip_port, former, access.networks, access.senders, across
-            )
+        wanted = open_filter(interface, former) if rules.is_open else access.table(interface, former, self._gossip_port)
 
         number = next(self._sequence_numbers)
         mesh.last_sent = inputs, guests, rules.lists_addresses, mesh.needs_nftables

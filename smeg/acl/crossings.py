@@ -36,7 +36,7 @@ def crossings(access: Access, bridged: Iterable[Network], own: NodeKey) -> Cross
     """The filter of the node `own`. `bridged` are the prefixes whose packets other bridges bring into this mesh."""
 
     def addresses(entities: Iterable[Entity]) -> Sources:
-        return frozenset(each for entity in entities for each in access.ownership.addresses(entity, seen_from=[own]))
+        return Sources().union(*(access.ownership.addresses(entity, seen_from=[own]) for entity in entities))
 
     def addresses_in(bitmap: Bitmap) -> Sources:
         return addresses(access.entities[index] for index in indexes(bitmap))

@@ -72,6 +72,8 @@ class Entity(Struct, frozen=True):
     """Whether this subnet is a service address. Its `name` and `site` are the service's, and `via` its providers."""
     is_announced_guest: bool = False
     """Whether this device was added as a guest, and its tags have not arrived."""
+    class_addresses: frozenset[Network] = frozenset()
+    """The addresses of the equivalent members that this one represents (`member_classes.py`)."""
 
     def is_protected_by(self, node: NodeKey) -> bool:
         """Whether `node` enforces the rules for packets to this entity."""

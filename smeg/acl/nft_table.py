@@ -20,6 +20,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from math import ceil
 
+from smeg.acl.address_sets import AddressSets
 from smeg.acl.crossings import Crossings
 from smeg.acl.entities import Network
 from smeg.acl.senders import Senders
@@ -101,14 +102,17 @@ def rules_filter(
     mesh_networks: Collection[Network] = (),
     senders: Senders = _NO_SENDERS,
     crossings: Crossings | None = None,
+    address_sets: AddressSets | None = None,
 ) -> Filter:
     """The table that allows each of `targets` (a destination with its permitted sources). The last is the internet.
-    `senders` limit what this host and its devices may send over IPv4, where NAT gives them the same address."""
+    `senders` limit what this host and its devices may send over IPv4, where NAT gives them the same address.
+    With the `address_sets` of the previous table, only changed addresses are formatted."""
+    address_sets = address_sets or AddressSets()
     ifnames = _names([interface, former_interface])
-    by_source = _ChainBuilder("from", "ct original {family} saddr", "ct original proto-dst")
+    by_source = _ChainBuilder("from", "ct original {family} saddr", "ct original proto-dst", address_sets)
     target_chains = [by_source.entry_chain(f"to{at}", target) for at, target in enumerate(targets)]
     crossing_chains = _crossing_chains(ifnames, crossings, by_source) if crossings else []
-    by_destination = _ChainBuilder("reach", "{family} daddr", "th dport")
+    by_destination = _ChainBuilder("reach", "{family} daddr", "th dport", address_sets)
     sender_chains = _sender_chains(senders, by_destination)
 
     own_chain = next(f"to{at}" for at, target in enumerate(targets) if target.is_self)
@@ -134,6 +138,7 @@ def rules_filter(
         _filter_chain("answering", "output", _output_rules(ifnames, to_this_mesh, senders)),
         _filter_chain(FORWARD_CHAIN, "forward", forward_rules),
     ]
+    address_sets.finish_table()
     # The daemon keeps a copy with `flags owner`, which other processes cannot flush.
     return Filter("".join(text), by_source.sets | by_destination.sets, has_owned_copy=True)
 
@@ -267,7 +272,8 @@ class _ChainBuilder:
     """Builds the chains that match ports and address groups. Their names begin with `prefix`. `address` and `port` are
     the nftables expressions to match."""
 
-    def __init__(self, prefix: str, address: str, port: str) -> None:
+    def __init__(self, prefix: str, address: str, port: str, address_sets: AddressSets) -> None:
+        self._address_sets = address_sets
         self._prefix = prefix
         self._address = address
         self._port = port
@@ -309,21 +315,14 @@ class _ChainBuilder:
 
     def _accept_rules(self, name: str, sources: Sources) -> Iterator[str]:
         """Single addresses are in hash sets. Networks have rules of their own."""
+        formatted = self._address_sets.format(name, sources)
         for version, family in FAMILIES.items():
-            networks = [each for each in sources if each.version == version]
-            matches = sorted(str(each) for each in networks if each.prefixlen < each.max_prefixlen)
-            hosts = frozenset(_address(each) for each in networks if each.prefixlen == each.max_prefixlen)
+            matches = sorted(formatted.prefixes[version])
+            hosts = formatted.hosts[version]
             if hosts:
                 self.sets[f"{name}v{version}"] = hosts
                 matches.append(f"@{name}v{version}")
             yield from (f"{self._address.format(family=family)} {match} accept" for match in matches)
-
-
-def _address(host: Network) -> str:
-    """Format a host address. `str` takes ten times as long, because it shortens an IPv6 address."""
-    if host.version == 4:
-        return ".".join(map(str, host.network_address.packed))
-    return host.network_address.packed.hex(":", 2)
 
 
 def _filter_chain(name: str, hook: str, rules: Iterable[str]) -> str:

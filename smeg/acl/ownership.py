@@ -37,14 +37,14 @@ class Ownership:
     def __init__(self, entities: Sequence[Entity]) -> None:
         self._entities = entities
 
-    def addresses(self, entity: Entity, seen_from: Collection[NodeKey]) -> list[Network]:
+    def addresses(self, entity: Entity, seen_from: Collection[NodeKey]) -> frozenset[Network]:
         """The networks of an entity, without the addresses that belong to others."""
         if entity.kind not in _WITH_HOLES:
-            return list(entity.networks)
+            return entity.class_addresses.union(entity.networks)
         owned: list[Network] = []
         for network in entity.networks:
             owned += without_holes(network, self._holes(entity, network, seen_from))
-        return owned
+        return frozenset(owned)
 
     def owns(self, entity: Entity, network: Network, seen_from: Collection[NodeKey] = ()) -> bool:
         """Whether `network` is within a network of the entity, and not wholly owned by another entity."""

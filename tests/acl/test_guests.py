@@ -10,7 +10,7 @@ import pytest
 from smeg.acl.access import indexes
 from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Kind
-from smeg.acl.named_members import NamedMembers
+from smeg.acl.member_classes import MemberClasses
 from smeg.acl.rebinding import stale_names
 from smeg.acl.services import Service
 from smeg.acl.signed_rules import NO_RULES, check, pack, unpack
@@ -96,7 +96,7 @@ def test_a_filter_admits_each_of_many_unnamed_members_but_no_address_that_it_doe
     visitors = [member(f"g{number}", number, "guest") for number in range(200, 200 + guests)]
     members = {min(each.via): each for each in (ADA, *staff, *visitors)}
     rules = EffectiveRules(signed(text) if text else NO_RULES, expects_guests=text != STAFF_ONLY)
-    relevant = NamedMembers(rules, key("ada")).relevant(members, (EXIT,))
+    relevant = MemberClasses(rules, key("ada")).reduce(members, (EXIT,))
     own = targets(rules.access(relevant), key("ada"), [MESH])[0]
     assert all(own.allows(each.real_prefix, SSH) for each in staff)
     assert not any(own.allows(each.real_prefix, SSH) for each in visitors)
