@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 import struct
 from collections.abc import Callable, Mapping
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 import orjson
@@ -159,6 +160,7 @@ def encode(mesh: StoredMesh, admin_key: bytes | None = None) -> bytes:
     return encoded
 
 
+@lru_cache(maxsize=2)  # A save checks the old and the new file several times.
 def parse(data: bytes, mesh: str) -> Description:
     """The inverse of `encode`, and strict. Raises `ValueError`, or `LocalError` (`mesh-newer`) for a later format."""
     if len(data) > MAX_DESCRIPTION_BYTES:
