@@ -24,7 +24,7 @@ DROPPING_SECONDS = 4.0
 """The minimum time from the first drop to the last. A firewall that is being reloaded drops packets for a moment."""
 EXPIRY_SECONDS = 60.0
 """The problem clears this long after the last drop, even if no packet has passed."""
-POINTS = {"entered": -9, "before_rules": 4, "after_rules": 11, "passed": 2**31 - 1}
+POINTS = {"entered": -8, "before_rules": 4, "after_rules": 11, "passed": 2**31 - 1}
 """The hook priority of each counter. The tables with the meshes' access rules filter at 5 and at 10."""
 _SKIP_OWN_PINGS = f"icmpv6 type {{ echo-request, echo-reply }} icmpv6 id {ECHO_ID} accept"
 _NOT_COUNTED = {

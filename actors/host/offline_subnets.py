@@ -39,8 +39,9 @@ def floating_routes(layout: Layout) -> Iterator[HostRoute]:
 def rejecting_chains(_layout: Layout) -> Chains:
     """Answer "unreachable". In the output hook, `oifname` is stale for a reply that a mark has rerouted directly."""
     rules = [f"{_WITHOUT_ROUTER} oifname {MESHES} {_REJECT}"]
-    yield "offline_own", "filter hook output priority filter - 5", rules
-    yield "offline_forwarded", "filter hook forward priority filter - 5", rules
+    # After the other filters, but before the counters of `dropped_packets.py`, which would blame another firewall.
+    yield "offline_own", "filter hook output priority filter - 9", rules
+    yield "offline_forwarded", "filter hook forward priority filter - 9", rules
 
     # A device's packet would leave by the interface at which it arrived. Before the forward hook, Linux would send an
     # ICMP redirect, which uses up the rate limit for errors to that device.

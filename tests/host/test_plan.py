@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from ipaddress import IPv4Interface, IPv4Network, ip_address, ip_interface
 from random import Random
 
 import pytest
 
+from actors.host.dropped_packets import POINTS
 from actors.host.forwarding import forwarding_sysctl
 from actors.host.ipv6_rules import ipv6_rules
 from actors.host.layout import GLOBAL_FORWARDING
@@ -213,3 +215,14 @@ def test_a_path_mtu_gets_a_route_wherever_the_destination_leads_into_its_mesh() 
             if to == route.prefix or (route.table == MAIN_TABLE and to.subnet_of(route.prefix))
         }
         assert narrow == replace(usual, routes=usual.routes | added)
+
+
+def test_no_own_chain_lies_between_the_counters_that_blame_another_firewall(random_cases):
+    declaration = re.compile(r"chain (?!count_)(\w+) \{\s+type filter hook (?:input|output|forward) priority ([^;]+);")
+    tables = filter(None, (case.plan().packet_path for case in random_cases))
+    chains = {each for table in tables for each in declaration.findall(table.chains)}
+    assert chains
+    for name, text in chains:
+        in_digits = text.replace("mangle", "-150").replace("raw", "-300").replace("- ", "-")
+        priority = sum(map(int, re.findall(r"-?\d+", in_digits)))
+        assert not POINTS["entered"] <= priority <= POINTS["before_rules"], name
