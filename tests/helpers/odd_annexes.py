@@ -162,7 +162,7 @@ class MeshWithLiar(World):
             with suppress(LocalError):
                 result = answer(query, arguments)
                 # The text of the rules is the file of an admin, and is given out unchanged.
-                result = {**result, "text": ""} if command.name == "rules" else result
+                result = {**result, "text": ""} if command.name in ("rules", "rules-brief") else result
                 assert b"\\u001b" not in _encoded(result), f"{command.name} shows a control character"
         board.metrics(runtime.now(), {}, ProcessUsage(0, 0.0))
         for name in self.victim.zone.names():
