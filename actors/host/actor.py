@@ -49,6 +49,7 @@ from actors.runtime.interface import Runtime
 from smeg import messages as m
 from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved
 from smeg.edges.firewalls.direct_access import DirectAccessCheck
+from smeg.edges.firewalls.foreign_changes import ForeignChangeWatch
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.netlink.nftables_objects import has_kill_switch
 from smeg.edges.system.interfaces import mesh_interfaces
@@ -76,7 +77,7 @@ class HostActor(Actor):
         self._confinement = Confinement(read_confined())
 
         # Notifications of changes in the kernel.
-        self._host_watch = HostWatch()
+        self._watches = HostWatch(), ForeignChangeWatch()
         self._route_changes = RouteChanges()
         self._route_check = RouteCheck()
         self._tunnel_packets: TunnelPackets = {}
@@ -116,9 +117,8 @@ class HostActor(Actor):
             case m.RoutePredicted():
                 self._predictions.append(message)
             case m.Readable():
-                host_changed = self._host_watch.take_changed()
-                routes_changed = self._route_changes.take_changed(now)
-                if host_changed or routes_changed:
+                changed = [*(each.take_changed() for each in self._watches), self._route_changes.take_changed(now)]
+                if any(changed):
                     self._times.check_after_pause(now)
             case m.InterfaceReady() | m.ForwardingNeeded():
                 # The interface may be a new one, or have got its addresses.
@@ -165,6 +165,8 @@ class HostActor(Actor):
             outcome = self._reconcile()
             interval = interval_after(outcome, self._acls.has_owned_table())
             self._times.record_check(schedule.now, self.runtime.now(), interval)
+        elif self._outcome is not None and self._connection_logs.is_outdated:
+            self._ensure_connection_logs(self._outcome)
 
         if self._outcome is not None:
             self._route_check.act(self._outcome.layout, self._tunnel_packets, schedule)
@@ -204,7 +206,8 @@ class HostActor(Actor):
         self._is_released = True
 
     def close(self) -> None:
-        self._host_watch.close()
+        for watch in self._watches:
+            watch.close()
         self._route_changes.close()
         self._reconciler.close()
         self._connection_logs.close()
@@ -224,7 +227,8 @@ class HostActor(Actor):
         return m.Reply(predicted.request_id, problem=Problem("internal", reason))
 
     def _update_watched_descriptors(self, schedule: Schedule) -> None:
-        descriptors = (*self._host_watch.descriptors, *self._route_changes.descriptors(schedule))
+        of_watches = (descriptor for watch in self._watches for descriptor in watch.descriptors)
+        descriptors = (*of_watches, *self._route_changes.descriptors(schedule))
         if descriptors != self._descriptors:
             self._descriptors = descriptors
             self.address.watch(descriptors)
@@ -242,7 +246,7 @@ class HostActor(Actor):
         meshes = self._meshes
         owns_table = self._acls.has_owned_table()
         of_meshes = meshes.settings, meshes.on_host(), meshes.has_kill_switch, meshes.gossip_ports, meshes.dns
-        return *of_meshes, owns_table, self._confinement.addresses, dict(self._connection_logs.wanted)
+        return *of_meshes, owns_table, self._confinement.addresses
 
     def _reconcile(self) -> Outcome:
         existing = mesh_interfaces()
@@ -250,6 +254,7 @@ class HostActor(Actor):
         self._tunnel_packets = self._meshes.tunnel_packets()
         self._outcome = self._plan_and_apply(existing)
         self._reconciled_inputs = self._current_inputs()
+        self._ensure_connection_logs(self._outcome)
         self._counters.host_checked(self._outcome)
         self._lans.set_layout(self._outcome.layout)
         self._check_direct_access(self._outcome.layout)
@@ -275,11 +280,14 @@ class HostActor(Actor):
 
         opens_firewalls = meshes.settings.opens_firewalls
         applied = self._reconciler.apply(plan, plan_without_nftables, facts, meshes.interfaces, opens_firewalls)
-        self._connection_logs.ensure(meshes.settings.records_connections, facts.mesh_addresses, applied.table_error)
         before = self._outcome.applied.firewall_failures if self._outcome is not None else ()
         for failure in set(applied.firewall_failures) - set(before):
             self.runtime.log("warning", "another program's firewall was not changed", problem=failure)
         return Outcome(layout, plan, applied, meshes.dns.problem)
+
+    def _ensure_connection_logs(self, outcome: Outcome) -> None:
+        is_on = self._meshes.settings.records_connections
+        self._connection_logs.ensure(is_on, outcome.layout.facts.mesh_addresses, outcome.applied.table_error)
 
     def _check_direct_access(self, layout: Layout) -> None:
         """Check the routed subnets of each mesh, except those that the certificate or `exportRoutes` forbid there."""

@@ -19,7 +19,7 @@ from actors.host.outcome import ApplyResult
 from scenarios.real.sysctls import add_namespace
 from smeg.cli.network.kill_switch_check import is_kill_switch_on
 from smeg.config.configuration import Config
-from smeg.edges.netlink.host_watch import HostWatch
+from smeg.edges.netlink.host_watch import HostWatch, NftablesWatch
 from smeg.errors import LocalError
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.kernel_routing import UNMARKED_TABLE
@@ -102,9 +102,10 @@ def any_plan_follows_any_other_and_is_applied_only_once(folder: Path) -> None:
             # The guard of an address goes only after the address.
             keeper.set_up(case)
             keeper.set_up(case)
-            with closing(HostWatch()) as watch:
+            with closing(HostWatch()) as watch, closing(NftablesWatch()) as tables:
                 keeper.set_up(case)
                 assert not watch.take_changed(), seed
+                assert not tables.take_changed(), seed
         keeper.set_up(NOTHING)
         keeper.set_up(NOTHING)
     assert state() == before

@@ -8,7 +8,7 @@ from functools import partial
 
 import pytest
 
-from smeg.edges.netlink.host_watch import AddressWatch, HostWatch, Ipv4RouteWatch, RouteWatch
+from smeg.edges.netlink.host_watch import AddressWatch, HostWatch, Ipv4RouteWatch, NftablesWatch, RouteWatch
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.edges.wireguard.port import WireGuardPort
 from smeg.edges.wireguard.programs import read_version
@@ -19,6 +19,7 @@ from tests.helpers.child_calls import call_in_child
 READS = {
     "addresses": AddressWatch,
     "host": HostWatch,
+    "nftables": NftablesWatch,
     "IPv4 routes": Ipv4RouteWatch,
     "routes": RouteWatch,
     "raw sockets": partial(WireGuardPort, 51820),

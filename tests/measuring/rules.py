@@ -39,8 +39,8 @@ SETTLE, POLL, TIMEOUT = 5.0, 0.04, 60.0
 """Seconds until the daemons are idle, between two polls, and at most."""
 WAIT_FOR_KERNEL = """
 import select, time
-from smeg.edges.netlink.host_watch import HostWatch
-watch = HostWatch()
+from smeg.edges.netlink.host_watch import NftablesWatch
+watch = NftablesWatch()
 select.select(watch.descriptors, [], [], 120)
 print(time.monotonic())
 input()

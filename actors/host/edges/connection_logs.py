@@ -30,6 +30,8 @@ class ConnectionLogs:
     def __init__(self, log_error: Callable[[str], None]) -> None:
         self.wanted: dict[str, str] = {}
         """The chains, by mesh id."""
+        self._ensured: dict[str, str] = {}
+        """`wanted` at the last `ensure`."""
         self._log_error = log_error
         self._is_on = True
         self._tables: dict[str, NftablesTable] = {}
@@ -43,10 +45,15 @@ class ConnectionLogs:
     def close(self) -> None:
         self._reader.shutdown(wait=False, cancel_futures=True)
 
+    @property
+    def is_outdated(self) -> bool:
+        return self.wanted != self._ensured
+
     def ensure(self, is_on: bool, mesh_addresses: Collection[Address], main_error: NftError | None) -> None:
         """Load the wanted tables, and remove those of meshes that neither run nor have one of `mesh_addresses`.
         After a `main_error` with the main table, nothing is loaded: an `nft` that hangs would delay the actor more."""
         self._is_on = is_on
+        self._ensured = dict(self.wanted)
         wanted = self.wanted if is_on else {}
         self._tables = {mesh: table for mesh, table in self._tables.items() if mesh in wanted}
         for mesh, (began, _) in list(self._listings.items()):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from smeg.edges.netlink.host_watch import nftables_generation
+from smeg.edges.netlink.host_watch import NftablesWatch, nftables_generation
 
 
 class _OwnRun(NamedTuple):
@@ -35,6 +35,21 @@ def own_transaction[E](load: Callable[[], E]) -> E:
     if not error and nftables_generation() == before + 1:
         _run = _OwnRun(_foreign_at(before), before + 1)
     return error
+
+
+class ForeignChangeWatch(NftablesWatch):
+    """Notices only foreign transactions."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._reported = foreign_generation()
+
+    def take_changed(self) -> bool:
+        if not super().take_changed():
+            return False
+        before, self._reported = self._reported, foreign_generation()
+        is_unreadable = not self._reported
+        return is_unreadable or self._reported != before
 
 
 def _foreign_at(generation: int) -> int:

@@ -1,7 +1,7 @@
 """Loads an nftables table with `nft`, and restores it when another process has changed or removed it.
 
-The owner of a table calls `NftablesTable.ensure` when the rules change, and whenever `HostWatch` reports a change of
-the host. The name of every table begins with `smeg-`. `smeg/model/host_setup/nft_text.py` writes their contents.
+The owner of a table calls `NftablesTable.ensure` when the rules change, and whenever `ForeignChangeWatch` reports a
+change. The name of every table begins with `smeg-`. `smeg/model/host_setup/nft_text.py` writes their contents.
 """
 
 from __future__ import annotations

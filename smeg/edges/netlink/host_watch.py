@@ -96,16 +96,20 @@ class AddressWatch(_NetlinkWatch):
 
 class HostWatch(_NetlinkWatch):
     """Notices changes that may break the meshes' setup: an address, default route or routing rule was added or removed;
-    one of smegmesh's routes was removed; or an interface, its carrier, a bridge's ports, forwarding, `rp_filter` or
-    nftables changed."""
+    one of smegmesh's routes was removed; or an interface, its carrier, a bridge's ports, forwarding or
+    `rp_filter` changed."""
 
     def __init__(self) -> None:
         links = (_RTM_NEWLINK, _RTM_DELLINK, _RTM_NEWADDR, _RTM_DELADDR)
         routes = _bpf_for_types(*links, _RTM_NEWRULE, _RTM_DELRULE, _RTM_NEWNETCONF, routes=True)
-        super().__init__(
-            _subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, routes),
-            _subscribe(NETLINK_NETFILTER, _NFTABLES_GROUP, _bpf_for_types(_NFT_MSG_NEWGEN)),
-        )
+        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, routes))
+
+
+class NftablesWatch(_NetlinkWatch):
+    """Notices each transaction that changes nftables."""
+
+    def __init__(self) -> None:
+        super().__init__(_subscribe(NETLINK_NETFILTER, _NFTABLES_GROUP, _bpf_for_types(_NFT_MSG_NEWGEN)))
 
 
 class RouteWatch(_NetlinkWatch):

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import select
 import subprocess
+from functools import partial
 
+from smeg.edges.firewalls.foreign_changes import ForeignChangeWatch, own_transaction
 from smeg.edges.netlink.host_watch import AddressWatch, HostWatch, nftables_generation
 from tests.helpers.nodes import wait_for
 
@@ -41,9 +43,15 @@ def check_host_watch() -> None:
     watch.take_changed()
     is_reported("ip link set cable0 up")
     if subprocess.run(["nft", "list", "tables"]).returncode == 0:
-        before = nftables_generation()
-        is_reported("nft add table inet f")
+        tables, before = ForeignChangeWatch(), nftables_generation()
+        own_transaction(partial(run, "nft add table inet own"))
         assert nftables_generation() > before
+        assert not tables.take_changed()
+        run("nft add table inet f")
+        own_transaction(partial(run, "nft delete table inet own"))
+        assert tables.take_changed()
+        assert not tables.take_changed()
+        tables.close()
     watch.close()
     assert watch.descriptors == ()
     assert not watch.take_changed()
