@@ -17,7 +17,7 @@ from smeg.commands.members import IDENTIFY, IdentifyRequest, IdPrefixMatch
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.crdt.former_members import former_member_error
 from smeg.crdt.inventory import Inventory
-from smeg.documents.addresses import NODE_ID_LENGTH, node_id
+from smeg.documents.addresses import NODE_ID_LENGTH, lowest_key_with_id, node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
@@ -131,6 +131,11 @@ def _not_a_member(directory: MemberDirectory, text: str, former: str, names: Ite
 def _named_nodes(directory: MemberDirectory, inventory: Inventory, text: str) -> Iterable[Candidate[NodeKey]]:
     """Each known node and admin key that `text` could mean, once. Those that the inventory lacks have only an id."""
     name = canonical(text)
+    # Workflows such as `evict-owner` give whole ids, which need no search.
+    whole = NodeKey(lowest_key_with_id(name) or b"")
+    if whole in inventory.nodes and node_id(whole) == name:
+        return inventory.node_candidates([whole])
+
     id_prefix = name[:NODE_ID_LENGTH]
     known = directory.all_known_nodes().union(inventory.nodes, (admin.key for admin in directory.admins))
     with_id = {key for key in known if node_id(key).startswith(id_prefix)}

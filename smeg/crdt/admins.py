@@ -115,7 +115,7 @@ class Admins:
 def is_founder(node: CertifiedNode, admin: AdminCertificate) -> bool:
     """Whether `node` created the mesh, with `admin` as its first admin certificate. No peer has countersigned the
     founder's certificate. The two certificates have different keys, but the same serial even after a renewal."""
-    return node.countersigner is None and node.serial == admin.serial
+    return node.serial == admin.serial and node.countersigner is None
 
 
 def roles_by_node(

@@ -237,13 +237,18 @@ def effects_of_evicting(
     """Which of the nodes that `target` has admitted, or that share its invitation, stay and which are removed."""
     # A node has several certificates after a renewal. The members that it had admitted before depend on the old one.
     certificates = [each for member in all_members.values() for each in member.certified.with_ancestors()]
-    exempt = frozenset(each.node for each in certificates if _is_exempt(each, target) and each.node not in quarantined)
-    invite_users = frozenset(each.node for each in certificates if _is_other_invite_user(each, target))
+    countersigned = [each for each in certificates if each.countersigner == target.key]
+    exempt = frozenset(each.node for each in countersigned if _is_exempt(each, target)).difference(quarantined)
+    invite = target.certified.joined_with
+    with_invite = [each for each in certificates if each.invite == invite] if invite is not None else []
+    if countersigned:  # Otherwise the target is in no chain, as with any client.
+        with_invite = [each for each in with_invite if _is_other_invite_user(each, target)]
+    invite_users = frozenset(each.node for each in with_invite) - {target.key}
     # Evicting a quarantined node frees a use of its token. No other eviction may release a node from quarantine.
     if target.key not in quarantined:
         invite_users = invite_users.difference(quarantined)
 
-    admitted = admitted_by(all_members, target.key)
+    admitted = admitted_by(all_members, target.key) if countersigned else []
     staying = tuple(member for member in admitted if member.key in exempt)
     removed = tuple(member for member in admitted if member.key not in exempt)
     return EvictionEffects(target, staying, removed, exempt_keys=exempt, other_invite_users=invite_users)

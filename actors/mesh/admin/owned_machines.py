@@ -35,7 +35,10 @@ def owned_machines(context: MeshContext, arguments: OwnedMachinesRequest) -> Cha
     def wanted[R: (OwnedRole, OwnedReach, OwnedToken)](rows: Iterable[R]) -> list[R]:
         return [row for row in rows if is_wanted(Owner(row["owner_id"], row["owner"]))]
 
-    rows = _machine_rows(context, is_wanted, with_departed=arguments.get("departed", False))
+    entries = [each for each in inventory.machines if arguments.get("departed") or not each.state.is_departed]
+    if "owner" in arguments:  # An owner's id is a tag, which is quicker to test than the owners are to list.
+        entries = [each for each in entries if arguments["owner"] in inventory.tags_of(each)]
+    rows = _machine_rows(context, entries, is_wanted)
     machines = sorted(rows, key=lambda row: (row["name"], row["id"]))
     response = OwnedMachines(machines=machines, tokens=[], admin_roles=[], reaches=[], void_reach=[])
     if arguments.get("departed"):
@@ -77,7 +80,7 @@ def _former_owners_roles(inventory: Inventory) -> Iterator[OwnedRole]:
 
 
 def _machine_rows(
-    context: MeshContext, is_wanted: Callable[[Owner], bool], with_departed: bool
+    context: MeshContext, entries: Iterable[Entry], is_wanted: Callable[[Owner], bool]
 ) -> Iterator[OwnedMachine]:
     """One row for each machine and each of its owners."""
     inventory = context.inventory
@@ -85,9 +88,7 @@ def _machine_rows(
     signers = cache(partial(_admins_by_certificate, directory))
     wanted_owners = cache(lambda tags: list(filter(is_wanted, inventory.owners_in(tags))))
 
-    for entry in inventory.machines:
-        if entry.state.is_departed and not with_departed:
-            continue
+    for entry in entries:
         for owner in wanted_owners(inventory.tags_of(entry)):
             row = _machine_row(inventory, entry, owner)
             if row["ends"] is not None and (admin := signers().get(_restriction_signer(inventory, entry))):

@@ -153,7 +153,7 @@ def encode(mesh: StoredMesh, admin_key: bytes | None = None) -> bytes:
 
     try:
         encoded = orjson.dumps(body, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
-        parse(encoded, mesh.id)
+        parse(encoded, mesh=mesh.id)
     except (ValueError, TypeError) as error:
         message = f"mesh {mesh.id} cannot be saved: {error}"
         raise LocalError("mesh-invalid", message, "check the arguments of the command") from error
