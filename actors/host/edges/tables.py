@@ -157,7 +157,7 @@ class Tables:
 
     def _table(self, name: str) -> NftablesTable:
         if name not in self._tables:
-            self._tables[name] = NftablesTable("inet", name, has_large_sets=name != TABLE)
+            self._tables[name] = NftablesTable("inet", name)
         return self._tables[name]
 
 

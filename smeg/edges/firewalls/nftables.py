@@ -18,6 +18,8 @@ from smeg.problems.nftables import NftError
 
 _ELEMENT_COUNT = re.compile(r"[ \t]*# count \d+")
 _DYNAMIC_ELEMENTS = re.compile(r"(flags dynamic[^}]*?)\s*elements = \{[^}]*\}")
+MAX_FULLY_CHECKED_BYTES = 64 * 1024
+"""About two addresses for each of 1,000 members."""
 TIMEOUT_SECONDS = 45.0
 """On a slow machine, the first table has to wait until the kernel has loaded its modules. The timeout has to stay below
 the time after which an actor counts as stuck."""
@@ -42,13 +44,13 @@ def replacement_script(family: str, name: str, rules: str) -> str:
 
 
 class NftablesTable:
-    """Keeps one table loaded. With `has_large_sets`, the elements of sets are not checked for changes
-    by other tools, because listing them takes long."""
+    """Keeps one table loaded. Listing many elements of sets takes long. So they are not checked for changes by other
+    tools with `has_large_sets`, or in a table of more than `MAX_FULLY_CHECKED_BYTES`."""
 
     def __init__(self, family: str, name: str, has_large_sets: bool = False) -> None:
         self._family = family
         self._name = name
-        self._list_options = ("--terse", "--stateless") if has_large_sets else ("--stateless",)
+        self._has_large_sets = has_large_sets
         self._rules: str | None = ""
         """The rules that were loaded last. Empty if there should be no table, and None if loading failed."""
         self._listing = ""
@@ -116,7 +118,9 @@ class NftablesTable:
         """Empty if there is no such table. The elements that packets have added to sets are left out."""
         if not self.exists():
             return ""
-        listed = run(["nft", *self._list_options, "list", "table", self._family, self._name], timeout=TIMEOUT_SECONDS)
+        is_large = self._has_large_sets or len(self._rules or "") > MAX_FULLY_CHECKED_BYTES
+        options = ("--stateless", "--terse") if is_large else ("--stateless",)
+        listed = run(["nft", *options, "list", "table", self._family, self._name], timeout=TIMEOUT_SECONDS)
         if listed.error and self.exists():
             logging.getLogger(__name__).warning("cannot list the nftables table %s: %s", self._name, listed.error)
         without_counts = _ELEMENT_COUNT.sub("", listed.output)

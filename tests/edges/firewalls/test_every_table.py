@@ -24,7 +24,7 @@ exec "$@"
 """
 """Runs a command on a system that has no names for protocols, ports and routing tables."""
 TABLES = """
-import json, sys
+import json, subprocess, sys
 from ipaddress import ip_network
 from pathlib import Path
 from actors.host.edges.connection_logs import ConnectionLogs
@@ -57,6 +57,16 @@ for name in ("web", "ada"):
     allowed, sending = targets(access, key(name), [MESH]), senders(access, key(name), [MESH, RANGE])
     error = tables.ensure_rules("smeg-x", rules_filter("smeg-x", allowed, 51800, "smeg-y", [MESH], sending))
     assert not error and not tables.owned.error, (error, tables.owned.error)
+
+def nft(*words):
+    return subprocess.run(["nft", *words], check=True, capture_output=True, text=True).stdout
+
+wanted = rules_filter("smeg-x", allowed, 51800, "smeg-y", [MESH], sending)
+name = min(wanted.sets)
+whole = nft("list", "set", "inet", "smeg-x", name)
+nft("flush", "set", "inet", "smeg-x", name)
+assert not tables.ensure_rules("smeg-x", wanted)
+assert nft("list", "set", "inet", "smeg-x", name) == whole, "an emptied set is filled again"
 
 logs = ConnectionLogs(sys.exit)
 logs.wanted["mesh"] = log_chains(["smeg-x", "smeg-y"], ENTITIES, 51800)
