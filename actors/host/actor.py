@@ -62,6 +62,8 @@ from smeg.util.schedule import Schedule
 
 STARTUP_SECONDS = 10.0
 """Seconds after the start in which the meshes and their exit nodes may still be unknown."""
+NEW_DEVICE_SECONDS = 0.1
+"""How long to wait for the route to a new device, so that one check sets up both of its addresses."""
 _MAX_PREDICTIONS = 256
 """If more wait, the oldest is dropped, and the Control actor answers it without the kernel's result."""
 _NO_INTERNET_REASON = "its users get no answer from the internet"
@@ -102,6 +104,7 @@ class HostActor(Actor):
         self._exit_grace_ends = self._startup_ends
         """Until then, `status` does not complain that the kill switch has no exit node to send traffic to."""
         self._reconciled_inputs: tuple[object, ...] = ()
+        self._device_route_due_at = 0.0
         self._times = CheckTimes()
         self._outcome: Outcome | None = None
         self._problems_by_code: dict[str, Problem] = {}
@@ -142,6 +145,8 @@ class HostActor(Actor):
             case m.RoutesChanged():
                 self._lans.site_routers[message.mesh] = message.site_routers
                 self._lans.inherited_marks[message.mesh] = message.inherited_marks
+            case m.DevicesServed():
+                self._device_route_due_at = now + NEW_DEVICE_SECONDS
             case m.SleptOrMoved():
                 self._counters.reset()
 
@@ -161,7 +166,7 @@ class HostActor(Actor):
         out = self._acls.load(check_all=is_due)
         if self._awaits_meshes(schedule):
             self._times.next_at = None
-        elif is_due or self._current_inputs() != self._reconciled_inputs:
+        elif is_due or self._has_new_inputs(schedule):
             outcome = self._reconcile()
             interval = interval_after(outcome, self._acls.has_owned_table())
             self._times.record_check(schedule.now, self.runtime.now(), interval)
@@ -240,6 +245,12 @@ class HostActor(Actor):
             return False
         knows_all_meshes = self._meshes.has_inputs_for(self._leftover_interfaces & mesh_interfaces())
         return not knows_all_meshes and not schedule.is_due(self._startup_ends)
+
+    def _has_new_inputs(self, schedule: Schedule) -> bool:
+        if self._meshes.has_new_device and schedule.now < self._device_route_due_at:
+            schedule.wake_at(self._device_route_due_at)
+            return False
+        return self._current_inputs() != self._reconciled_inputs
 
     def _current_inputs(self) -> tuple[object, ...]:
         """An opaque snapshot of what the plan depends on, which is only compared to detect changes."""

@@ -48,15 +48,19 @@ class _Mesh(Struct):
     name: str = ""
     """Empty until the mesh has started."""
     annexes: Annexes = field(default_factory=dict)
+    has_new_device: bool = False
+    """Whether a device was added after the last routes, which confirm its IPv4 address."""
 
     def set_routes(self, routes: m.RoutesChanged) -> None:
         self.missing_inputs -= {m.RoutesChanged}
         self.routes = routes
+        self.has_new_device = False
         with_ipv4 = with_ipv4_numbering(_with_routes(self.on_host, routes), self.devices, routes)
         self.on_host = with_devices(with_ipv4, self.devices)
         self.used_exits = tuple(route.via for route in routes.routes if route.prefix == DEFAULT_ROUTE)
 
     def set_devices(self, devices: tuple[Device, ...], served_elsewhere: Collection[bytes]) -> None:
+        self.has_new_device = not self.missing_inputs and len(devices) > len(self.devices)
         self.missing_inputs -= {m.DevicesServed}
         self.devices = devices
         standby = frozenset(host_prefix(overlay_address(self.on_host.id, key)) for key in served_elsewhere)
@@ -167,6 +171,10 @@ class HostMeshes:
             keys = (*mesh.used_exits[:MAX_CHECKED_PEERS], *islice(mesh.members.peers, MAX_CHECKED_PEERS))
             records += [mesh.members[key].record for key in keys if key in mesh.members]
         return {record.name: _packets_to(record.wireguard) for record in records if record.wireguard}
+
+    @property
+    def has_new_device(self) -> bool:
+        return any(mesh.has_new_device for mesh in self._meshes.values())
 
     def has_inputs_for(self, interfaces: Collection[str]) -> bool:
         """Whether every message type in `_ALL_INPUTS` has arrived for each of these interfaces."""
