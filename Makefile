@@ -174,8 +174,9 @@ bench-names bench-pairs: bench
 
 # WORLD=real PATIENCE=3 takes an hour. Scenarios that this machine cannot play (status 3) are reported, and do not fail.
 scenario_world = $(if $(filter real,$(WORLD)),--world real --patience $(or $(PATIENCE),1) $(addprefix --nodes ,$(NODES)),--nodes $(or $(NODES),50))
-# These scripts' shares of a core fit only their own sizes. Among 50 hosts, a join or the calm itself needs more.
-own_size = scenarios/library/all-short-of-time.yaml scenarios/library/late-leader.yaml
+# These scripts fit only their own sizes. Among 50 hosts, a join or the calm itself needs more than the first two's
+# shares of a core. The others count changes of relay, and with many peers a client also moves on to a nearer one.
+own_size = $(patsubst %,scenarios/library/%.yaml,all-short-of-time late-leader lossy-relay slow-relay)
 ## Simulate every scenario of the library. NODES=1000 SEEDS=10 for more, WORLD=real for real daemons.
 scenarios: .venv/installed $(if $(filter real,$(WORLD)),| test-packages)
 	@$(bin)/smeg-scenario run --quiet --seeds $(or $(SEEDS),1) $(scenario_world) $(ARGS) \
