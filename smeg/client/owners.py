@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple, TypedDict
 
 from smeg.client.token_list import fetch_tokens
@@ -72,25 +72,31 @@ def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
     name = label_or_text(owner.removeprefix("user:"))
     listed = ask(OWNED_MACHINES({"mesh": mesh, "called": name, "departed": True, "tokens": True}))
     # `called` only saves work. These rows are evicted, so none may be there because a daemon has ignored it.
-    machines = [row for row in listed["machines"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
-    tokens = [row for row in listed["tokens"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
-    roles = [row for row in listed["admin_roles"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
-    reaches = [row for row in listed["reaches"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
+    machines, tokens = _of_owner(listed["machines"], name), _of_owner(listed["tokens"], name)
+    roles, reaches = _of_owner(listed["admin_roles"], name), _of_owner(listed["reaches"], name)
 
     # For each matching owner, something of hers by which the user can tell her from a namesake.
     examples = {row["owner_id"]: "a reach" for row in reaches}
     examples |= {row["owner_id"]: f"the token {row['id']}" for row in tokens}
     examples |= {row["owner_id"]: row["name"] for row in roles}
     examples |= {row["owner_id"]: row["name"] for row in machines}
+    return OwnerAccess(_only_owner(name, examples), machines, tokens, roles, reaches[0] if reaches else None)
+
+
+def _of_owner[R: (OwnedMachine, OwnedToken, OwnedRole, OwnedReach)](rows: Iterable[R], name: str) -> list[R]:
+    return [row for row in rows if is_called(Owner(row["owner_id"], row["owner"]), name)]
+
+
+def _only_owner(name: str, examples: Mapping[str, str]) -> str:
+    """The id of the one person who is called `name`. `examples` has a possession of each. Raises `LocalError`."""
     if not examples:
-        hint = "see `smeg-cli owners`"
-        raise LocalError("unknown-owner", f"no machine or token belongs to {name[:60]!r}", hint)
+        raise LocalError("unknown-owner", f"no machine or token belongs to {name[:60]!r}", "see `smeg-cli owners`")
     if len(examples) > 1:
         hint = "give " + " or ".join(f"{id_} (the owner of {example})" for id_, example in examples.items())
         if any(id_.startswith(SIGNED_IN) for id_ in examples):
             hint += f"; {WHO_IS_WHO}"
         raise LocalError("ambiguous-owner", f"several people are called {name}", hint)
-    return OwnerAccess(next(iter(examples)), machines, tokens, roles, reaches[0] if reaches else None)
+    return next(iter(examples))
 
 
 def rules_naming(ask: Ask, mesh: str, access: OwnerAccess) -> list[NamingLine]:

@@ -165,26 +165,29 @@ def search_domains(resolv_conf: str) -> tuple[str, ...]:
 
 def _look_up(label: str, domains: tuple[str, ...], mesh_networks: tuple[Network, ...]) -> Lookup:
     """`KNOWN` or `TAILNET` if the label resolves to an address outside the meshes, `FREE` if it certainly does not."""
-    result = Lookup.FREE
-    is_in_tailnet = False
-    suffixes = [f".{domain}." for domain in domains] + ["."]
-    for suffix in suffixes:
-        found = addresses_of(label + suffix)
-        foreign = {address for address in found or () if not any(address in each for each in mesh_networks)}
-        if foreign:
-            # A random label detects resolvers that answer every name, such as wildcard zones and captive portals.
-            random_label = f"smeg-{secrets.token_hex(6)}"
-            wildcard_addresses = set(addresses_of(random_label + suffix) or ())
-            if foreign <= wildcard_addresses:
-                result = Lookup.UNCLEAR
-            elif all(map(_is_tailnet_address, foreign)):
-                is_in_tailnet = True  # The LAN's search domain comes later, and may have the name too.
-            else:
-                return Lookup.KNOWN
-        elif found is None and suffix != ".":
-            # An error for the bare label is ignored, because many resolvers fail on single-label queries.
-            result = Lookup.UNCLEAR
-    return Lookup.TAILNET if is_in_tailnet else result
+    results = set()
+    for suffix in (*(f".{domain}." for domain in domains), "."):
+        result = _look_up_in(label, suffix, mesh_networks)
+        if result is Lookup.KNOWN:
+            return result
+        results.add(result)  # After a tailnet's name, the LAN's search domain may have it too.
+    return next(each for each in (Lookup.TAILNET, Lookup.UNCLEAR, Lookup.FREE) if each in results)
+
+
+def _look_up_in(label: str, suffix: str, mesh_networks: tuple[Network, ...]) -> Lookup:
+    found = addresses_of(label + suffix)
+    if found is None:
+        # An error for the bare label is ignored, because many resolvers fail on single-label queries.
+        return Lookup.FREE if suffix == "." else Lookup.UNCLEAR
+    foreign = {address for address in found if not any(address in each for each in mesh_networks)}
+    if not foreign:
+        return Lookup.FREE
+
+    # A random label detects resolvers that answer every name, such as wildcard zones and captive portals.
+    random_label = f"smeg-{secrets.token_hex(6)}"
+    if foreign.issubset(addresses_of(random_label + suffix) or ()):
+        return Lookup.UNCLEAR
+    return Lookup.TAILNET if all(map(_is_tailnet_address, foreign)) else Lookup.KNOWN
 
 
 def _is_tailnet_address(address: IPv4Address | IPv6Address) -> bool:
