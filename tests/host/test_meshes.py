@@ -110,3 +110,20 @@ def test_a_member_that_is_named_after_the_id_of_the_chosen_exit_does_not_turn_th
         for message in (replace(view.snapshot, facts=replace(view.facts, members=members)), view.started):
             meshes.handle(message)
         assert meshes.has_kill_switch is is_blocked
+
+
+def test_only_an_added_device_awaits_its_route_and_not_one_at_the_start_or_in_a_failover() -> None:
+    phone, tablet = (Device(name, name.encode().ljust(32), NEVER) for name in ("phone", "tablet"))
+    meshes = HostMeshes(HostSettings(), had_kill_switch=False)
+    at_start = READY, WITHOUT_EXIT, m.ForwardingNeeded(HOME, False), m.FilterWanted(HOME, "smeg-home", Filter(""))
+    for message in at_start:
+        meshes.handle(message)
+    for message, awaits in (
+        (m.DevicesServed(HOME, (phone,)), False),
+        (m.DevicesServed(HOME, (phone, tablet)), True),
+        (WITHOUT_EXIT, False),
+        (m.DevicesServed(HOME, (phone, tablet), standby={phone.wireguard: 1}), False),
+        (m.DevicesServed(HOME, (phone,)), False),
+    ):
+        meshes.handle(message)
+        assert meshes.has_new_device is awaits, message
