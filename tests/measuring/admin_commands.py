@@ -28,6 +28,8 @@ from tests.released.programs import SOURCES, launcher
 PATIENCE_SECONDS = 300
 SERVICES = 3
 """The usual number."""
+CHANGES = 5
+"""The repetitions of `device add`. The first one also starts the DNS server for devices, and is no typical one."""
 CALM_SECONDS = 0.3
 CALM_SHARE = 0.03
 """A daemon rests if it uses less of a core for `CALM_SECONDS`."""
@@ -42,10 +44,15 @@ class Command:
     request: str
     body: Mapping[str, object] | None = None
 
-    @property
-    def repeats(self) -> int:
-        """A change can be made only once."""
-        return 3 if self.request.startswith("GET") else 1
+    def repetitions(self) -> list[Command]:
+        """A change can be made only once, unless it has a `{n}` that tells the repetitions apart."""
+        if "{n}" not in self.arguments:
+            return [self] * (3 if self.request.startswith("GET") else 1)
+        return [self._numbered(str(number)) for number in range(CHANGES)]
+
+    def _numbered(self, number: str) -> Command:
+        body = json.loads(json.dumps(self.body).replace("{n}", number))
+        return Command(self.name, self.arguments.replace("{n}", number), self.request, body)
 
 
 def commands(rules: str) -> list[Command]:
@@ -60,7 +67,7 @@ def commands(rules: str) -> list[Command]:
         Command("grant", "m0 --tag web", f"POST {mesh}/grants", {"node": "m1", "tags": ["web"]}),
         Command("invite --reach", "m0:ssh --owner priya --lasts 30d --yes", f"POST {mesh}/invites", guest),
         Command("name add", "wiki m0", f"PUT {mesh}/names/docs", {"target": "m1"}),
-        Command("device add", "phone", f"POST {mesh}/device-files", {"name": "tablet"}),
+        Command("device add", "phone{n}", f"POST {mesh}/device-files", {"name": "tablet{n}"}),
         Command("evict-owner", "p3 --yes", f"POST {mesh}/owners/p4/evictions", {}),
         Command("status", "", "GET /status"),
         Command("members", "", f"GET {mesh}/members"),
@@ -82,7 +89,7 @@ def commands(rules: str) -> list[Command]:
         Command("extend-owner", "priya --lasts 60d", f"POST {mesh}/owners/sam/extensions", {"lasts": "60d"}),
         Command("name add --served-by", "m0 shop --port 80", f"PUT {mesh}/service-addresses/till", service),
         Command("revoke", "m0 --tag web", f"POST {mesh}/revocations", {"node": "m1", "tags": ["web"]}),
-        Command("device remove", "phone", f"DELETE {mesh}/devices/tablet"),
+        Command("device remove", "phone0", f"DELETE {mesh}/devices/tablet0"),
         Command("evict", "m4 --yes", f"POST {mesh}/evictions", {"node": "m5"}),
     ]
 
@@ -191,13 +198,13 @@ def measure_company(machines: int, scale: int, checkout: Path | None) -> Iterato
         for command in commands(company.rules(machines, scale, port=8443)):
             for way, run in (("command line", Admin.by_command_line), ("API", Admin.by_api)):
                 figure = f"{setting}: `{command.name}` by {way}"
-                today = median(run(admins[0], command) for _ in range(command.repeats))
+                today = median(run(admins[0], each) for each in command.repetitions())
                 if checkout is None:
                     yield figure, f"{today:.3f} s"
                     continue
                 other = checkout.absolute().name
                 try:
-                    before = median(run(admins[1], command) for _ in range(command.repeats))
+                    before = median(run(admins[1], each) for each in command.repetitions())
                 except LocalError as error:  # It may lack the command.
                     yield figure, f"{today:.3f} s; {other}: {error.problem.message.partition('\n')[0][:100]}"
                 else:
