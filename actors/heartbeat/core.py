@@ -390,9 +390,8 @@ class Heartbeat(Scheduled):
             are_silent = self._isolation.is_active
         else:
             are_silent = bool(monitored) and all(peer.timed_out for peer in monitored.values())
-        if are_silent or all(self._states.is_pruned(key) or key == self._own for key in expected_senders):
-            return Reachability.SILENT
-        return Reachability.ALIVE
+        are_pruned = self._states.are_pruned(expected_senders, self._own)
+        return Reachability.SILENT if are_silent or are_pruned else Reachability.ALIVE
 
     def _poll_timeouts_due(self, schedule: Schedule) -> bool:
         if schedule.is_due(self._pruner.due_at) or schedule.is_due(self._states.next_expiry):

@@ -16,11 +16,12 @@ for one of two reasons, and its answer to a later epoch clears both.
 from __future__ import annotations
 
 import struct
-from collections.abc import Container
+from collections.abc import Collection, Container
 from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import lru_cache
 from hashlib import blake2b
+from itertools import filterfalse
 from typing import Any
 
 from smeg.documents.keys import KEY_BYTES, NodeKey, interned
@@ -131,6 +132,11 @@ class MemberStates:
 
     def is_pruned(self, key: NodeKey) -> bool:
         return key in self.offline and key not in self._down_until
+
+    def are_pruned(self, keys: Collection[NodeKey], own: NodeKey) -> bool:
+        """Whether all of `keys` but `own` are pruned. An isolated node asks this of every member, at each tick."""
+        online = filterfalse(self._offline_since.__contains__, keys)
+        return all(key == own for key in online) and (self._down_until.keys() - {own}).isdisjoint(keys)
 
     def long_offline(self, now: float) -> Container[NodeKey]:
         """The members that are offline, except those that failed recently."""

@@ -90,10 +90,7 @@ class MemberDirectory:
     @property
     def inventory(self) -> Inventory:
         """The same object, with its caches, until an input changes."""
-        last = self._inventory
-        is_current = last.facts is self.facts and last.members is self._membership and last.authority is self._authority
-        if not is_current:
-            self._inventory = Inventory(self.facts, self._membership, self._authority)
+        self._inventory = self._inventory.after(self.facts, self._membership, self._authority)
         return self._inventory
 
     def documents[D: AdminDocument](self, kind: type[D]) -> list[D]:

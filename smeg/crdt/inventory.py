@@ -35,6 +35,9 @@ from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.owners import SIGNED_IN, Owner, owners_of
 from smeg.util.replacing import replace
 
+_INDEPENDENT_OF_ANNEXES = ("nodes", "admin_roles", "_credentials", "_evictions")
+"""These parts of an inventory depend only on the members, their certificates and the settings."""
+
 
 class NodeEntry(Struct, frozen=True):
     state: State
@@ -120,6 +123,16 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
     def at(self, wall: int) -> Inventory:
         """The inventory at this time. Usually that is the same object."""
         return self if self.facts.is_valid_at(wall) else replace(self, facts=self.facts.at(wall))
+
+    def after(self, facts: MeshFacts, members: m.MembersChanged, authority: m.AuthorityChanged) -> Inventory:
+        """The inventory of a later snapshot. Most differ only in annexes, and then keep what was computed of nodes."""
+        has_same_nodes = members is self.members and authority is self.authority
+        if has_same_nodes and facts is self.facts:
+            return self
+        later = Inventory(facts, members, authority)
+        if has_same_nodes and facts.settings is self.facts.settings:
+            vars(later).update((name, part) for name, part in vars(self).items() if name in _INDEPENDENT_OF_ANNEXES)
+        return later
 
     @cached_property
     def nodes(self) -> Mapping[NodeKey, NodeEntry]:

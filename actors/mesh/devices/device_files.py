@@ -82,8 +82,9 @@ def _others_with_name(context: MeshContext, name: str) -> list[str]:
     members = context.directory.members
     own = context.directory.own
     peers = (device.primary_peer or peer for peer, device in context.facts.devices.values() if device.name == name)
+    namesakes = [each for each in members.values() if name in names_of(each)] if name in members.names else []
     return [
-        *(f"the member {member.record.name}" for member in members.values() if name in names_of(member)),
+        *(f"the member {member.record.name}" for member in namesakes),
         *(f"a device of {members[peer].record.name}" for peer in peers if peer != own),
     ]
 

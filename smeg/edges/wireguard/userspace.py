@@ -86,7 +86,8 @@ class UserspaceBackend(HostBackend):
         pid = socket.listener_pid()
         is_root = socket.needs_helper()
         process = None if is_root else OtherProcess.find(pid)
-        device = self._read_unless_hung(socket)
+        response = self._get_unless_hung(socket)
+        device = self._reader.read(response, time.time()) if response is not None else None
         if device is not None:
             check_key(spec, device.public_key)
         elif not any(is_address_of(each.ip, key) for each in ip.addresses(link.index) for key in own_keys(spec)):
@@ -127,9 +128,12 @@ class UserspaceBackend(HostBackend):
         return uapi_socket(self._require_open().spec.name)
 
     def _read_device(self) -> UapiDevice:
+        return self._reader.read(self._get(), time.time())
+
+    def _get(self) -> bytes:
         """Reports a hung process as `device-gone`, so that the owner closes this backend and opens a new one."""
-        if (device := self._read_unless_hung(self._uapi())) is not None:
-            return device
+        if (response := self._get_unless_hung(self._uapi())) is not None:
+            return response
         message = f"{self._program} for {self._require_open().spec.name} has stopped answering"
         raise INTERFACE_GONE.error(message, "hung")
 
@@ -137,7 +141,7 @@ class UserspaceBackend(HostBackend):
     def _is_hung(self) -> bool:
         return self._consecutive_timeouts >= ATTEMPTS_UNTIL_HUNG
 
-    def _read_unless_hung(self, socket: UapiSocket) -> UapiDevice | None:
+    def _get_unless_hung(self, socket: UapiSocket) -> bytes | None:
         """Once the process counts as hung, it is not asked again."""
         while not self._is_hung:
             try:
@@ -147,13 +151,13 @@ class UserspaceBackend(HostBackend):
             else:
                 self._consecutive_timeouts = 0
                 self._answered_at = time.monotonic()
-                return self._reader.read(response, time.time())
+                return response
         return None
 
     def _set(self, action: str, request: bytes) -> None:
         # A hang makes other members ask for new paths. A read finds it much sooner than the `set` for those would.
         if time.monotonic() > self._answered_at + uapi.READ_TIMEOUT:
-            self._read_device()
+            self._get()
         error_number = self._uapi().set(request)
         self._answered_at = time.monotonic()
         if error_number:

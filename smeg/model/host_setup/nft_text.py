@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from functools import lru_cache
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses
 from typing import TYPE_CHECKING
 
@@ -87,7 +88,8 @@ def changed_elements(table: str, before: Filter, after: Filter) -> str:
     return script
 
 
-def _large_set(name: str, elements: Collection[str]) -> str:
+@lru_cache(maxsize=8)  # A table is rendered again for its owned copy.
+def _large_set(name: str, elements: frozenset[str]) -> str:
     """Declare a set with a size, so the kernel need not pause to grow it. An outgrown set needs a new table."""
     size = 2 * len(elements) + 16
     kind = "ipv4_addr" if name.endswith("4") else "ipv6_addr"

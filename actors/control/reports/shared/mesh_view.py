@@ -360,7 +360,7 @@ class MeshView(Struct):
                 keys.add(NodeKey(admin.key))
                 continue
             # The admin key of the mesh's creator is not its node key.
-            founders = [key for key, member in self.table.items() if is_founder(member.certified, admin)]
+            founders = [each.key for each in self.table.certified_by_admins if is_founder(each.certified, admin)]
             if len(founders) == 1:
                 keys.update(founders)
         return keys
