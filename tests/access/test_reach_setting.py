@@ -208,7 +208,8 @@ def test_a_member_of_1_9_is_a_problem_only_while_it_would_not_limit_guests_as_ot
     assert not _has_caveat(ann, ann.name, "nas")
     assert not _has_caveat(ann, "phone", ann.name)
     ann.does(*REVOKE, "nas")
-    for source, is_healthy in (("all", False), ("non-guests", True), ("tag:staff", True)):
+    beside_non_guests = "all}, {from: non-guests, ports: 80"
+    for source, is_healthy in (("all", False), ("non-guests", True), (beside_non_guests, False), ("tag:staff", True)):
         ann.do("rules-apply", text=f"allow: [{{from: {source}}}]")
         world.run(2)
         assert ("feature-not-enforced" not in findings(ann)) == is_healthy, source

@@ -21,14 +21,12 @@ from smeg.wire.versions import runs_1_9
 
 
 def _has_unlimited_guests(view: MeshView) -> bool:
-    """Whether 1.9.0 lets guests in by `all`, or for lack of rules. `non-guests` limits them there, too."""
+    """Whether 1.9.0 lets guests in by `all`, or for lack of rules."""
     if view.members is None or not view.members.guests:
         return False
     signed = rules_of(view.facts.settings.rules.setting)
     if signed.rules is None:
         return True
-    if signed.uses_non_guests:
-        return False
     access = Access(signed.rules, signed.names, ())
     sources = (set(access.leaves(rule.sources)) for rule in signed.rules.allow)
     return any(ALL in names and f"tag:{GUEST}" not in names for names in sources)
