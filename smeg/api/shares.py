@@ -20,8 +20,8 @@ _MapTo = TypedDict("_MapTo", {"as": NotRequired[Annotated[str, Constraints("subn
 
 class ShareSubnetRequest(SubnetArguments, _MapTo):
     site: NotRequired[Annotated[str, Constraints("dns label", example="office")] | None]
-    """A name for the site; by default the name of this node. Subnet routers with the same subnet and site fail
-    over to each other."""
+    """A name for the site; by default the present one, or the name of this node. Subnet routers with the same subnet
+    and site fail over to each other."""
     translate: NotRequired[bool]
     """Default: true. With false, machines in the subnet see the members' own addresses, and need a route back."""
     both_ways: NotRequired[bool]

@@ -72,10 +72,13 @@ def share_network(
     networks = [net, mapped_subnet] if mapped_subnet else [net]
     status = ask(STATUS({}))
     own_id = str(status["node"])
-    site_label = label_or_text(site or status["name"])
+    own_label = label_or_text(status["name"])
+    # A subnet that is shared again keeps its site, because rules and its mapped subnet depend on that.
+    site_label = label_or_text(site) if site else _present_site(ask, own_id, net) or own_label
+    is_site_explicit = site is not None or site_label != own_label
     existing = ask(SHARES({"networks": networks, "site": site_label}))
     meshes = _exporting_meshes(existing["meshes"], net)
-    _check_no_conflict(existing["shares"], own_id, net, mapped_subnet, site_label, is_site_explicit=site is not None)
+    _check_no_conflict(existing["shares"], own_id, net, mapped_subnet, site_label, is_site_explicit=is_site_explicit)
     if ip_network(net).version == 4:  # IPv6 subnets have no site.
         _check_is_no_service(existing["service_addresses"], meshes, site_label)
 
@@ -107,6 +110,11 @@ def share_network(
         "router_routes": _router_routes(request, to_route, existing["shares"], own_id),
         "changed": changed,
     }
+
+
+def _present_site(ask: Ask, own_id: str, net: str) -> str | None:
+    own_rows = (row for row in ask(SHARES({}))["shares"] if row["node"] == own_id and row["network"] == net)
+    return next((row["site"] for row in own_rows if row["site"]), None)
 
 
 def _check_no_conflict(

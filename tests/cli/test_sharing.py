@@ -26,6 +26,19 @@ def test_a_network_is_shared_under_the_name_of_the_node(daemon: CannedDaemon, wr
     assert f"smeg-cli unshare {OFFICE}" in result.stderr
 
 
+def test_sharing_a_network_again_keeps_its_site_unless_another_is_given(daemon: CannedDaemon) -> None:
+    answer(daemon, True, row("b", "oslo"), row("b", "office"), row("a", "office"))
+    assert run(daemon, "share", OFFICE).exit_code == 0
+    answer(daemon, True, row("a", "office"), row("a", "lab"))
+    assert run(daemon, "share", OFFICE, "--site", "lab").exit_code == 0
+    assert [each["site"] for each in asked(daemon, "share")] == ["office", "lab"]
+
+
+def test_a_site_for_an_ipv6_subnet_is_not_ignored_in_silence(daemon: CannedDaemon) -> None:
+    answer(daemon, True, row("a", "") | {"network": "fd50::/64", "range": ""})
+    assert "site:office does not cover" in run(daemon, "share", "fd50::/64", "--site", "office").stderr
+
+
 def test_a_network_gets_other_addresses_unless_they_lead_elsewhere(daemon: CannedDaemon) -> None:
     answer(daemon, False, row("b", "oslo"), row("a", "paris"))
     assert "10.9.130.0/24 already leads to" in run(daemon, "share", OFFICE, "--as", "10.9.130.0/24").stderr
@@ -140,7 +153,7 @@ def test_a_share_that_is_withheld_or_only_there_with_earlier_options_is_not_done
 ) -> None:
     monkeypatch.setattr(sharing, "PUBLISH_TIMEOUT", 0.0)
     answer(daemon, True, row("a", "oslo"))
-    result = run(daemon, "share", OFFICE)
+    result = run(daemon, "share", OFFICE, "--site", "paris")
     assert (result.exit_code, "done" in result.stderr, "not published" in result.stderr) == (3, False, True)
     withheld = {"network": OFFICE, "node": "a" * 52, "name": "paris", "mesh": "home", "reason": "nft is missing"}
     daemon.answers["shares"] |= {"shares": [], "withheld": [withheld]}

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from functools import partial
+from ipaddress import ip_network
 
 import click
 
@@ -28,7 +29,9 @@ from smeg.problems.routes import CONTAINERS_BLOCKED
 @click.argument("net", type=network, metavar="NETWORK")
 @click.option("--as", "mapped_subnet", type=network, metavar="RANGE",
               help="Also map NETWORK to this subnet (1:1 NAT), in case it overlaps with another site's.")  # fmt: skip
-@click.option("--site", type=name, help="A name for the subnet's location. Default: the name of this node.")
+@click.option("--site", type=name,
+              help="A name for an IPv4 subnet's location. Default: its present site, or the name of this "
+                   "node.")  # fmt: skip
 @click.option("--translate/--no-translate", default=True,
               help="Source NAT (masquerading), on by default. Without it, machines in NETWORK need a route back to "
                    "the mesh.")  # fmt: skip
@@ -58,6 +61,8 @@ def share(
     On a terminal, it then asks first. The exit status is 3 if the setting is saved, but members cannot reach the subnet
     yet.
     """
+    if site and ip_network(net).version == 6:
+        report("note", f"an IPv6 subnet has no site, so site:{site} does not cover {net} in access rules")
     is_interactive = not yes and settings.machine_format is None and all(map(os.isatty, (0, 1, 2)))
     warn = partial(_warn_and_confirm, is_interactive)
     result = share_network(
