@@ -16,8 +16,11 @@ _SUITES = {"arm64": RELEASES[RELEASE], "armhf": "forky"}
 """Neither Debian 13 nor conda-forge has Python 3.14 for armhf."""
 STEP_SECONDS = 2 * 3600
 _COMMON = "systemd-sysv,udev,kmod,dbus,iproute2,iputils-ping,nftables,openssh-server"
-_PACKAGES = {"arm64": f"{_COMMON},systemd-resolved", "armhf": f"{_COMMON},python3,python3.14,ca-certificates,passwd"}
-"""Like Raspberry Pi OS, the armhf system has Python and `useradd`, and no systemd-resolved. It has no build tools."""
+_PACKAGES = {
+    "arm64": f"{_COMMON},systemd-resolved",
+    "armhf": f"{_COMMON},python3,python3.14,ca-certificates,passwd,mount",
+}
+"""Like Raspberry Pi OS, the armhf system has Python, `useradd` and `mount`, and no systemd-resolved or build tools."""
 
 # Since Linux 6.7, a user namespace can have its own binfmt_misc. So the host's settings stay as they are.
 _EMULATION = """
