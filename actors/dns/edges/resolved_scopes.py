@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from actors.dns.scopes import Scope
 from smeg.edges.dns.nameservers import PORT, Server
-from smeg.edges.system.commands import run
+from smeg.edges.system.commands import CommandResult, run
 
 _SERVICE = "org.freedesktop.resolve1"
 _PATH = "/org/freedesktop/resolve1"
@@ -27,6 +27,8 @@ _LOOPBACK_INDEX = 1
 _UNICAST_DNS = 1
 """The bit in `ScopesMask` of a link whose DNS servers are in use."""
 _TLS_PORT = 853
+TIMEOUT = 20.0
+"""A small board that relays at full speed leaves `busctl` little CPU time. Only worker threads wait for it."""
 
 
 class UnknownScopesError(Exception):
@@ -161,7 +163,7 @@ def _current_first(
 
 
 def _read_delegates() -> list[_Delegate]:
-    listed = run(["busctl", "--json=short", "call", _SERVICE, _PATH, f"{_SERVICE}.Manager", "ListDelegates"])
+    listed = _busctl("call", _SERVICE, _PATH, f"{_SERVICE}.Manager", "ListDelegates")
     if "Unknown method" in listed.error:  # Before version 258.
         return []
     if not listed.worked:
@@ -212,7 +214,7 @@ def _read_links(indexes: Iterable[int]) -> dict[int, _Link]:
 def _read_properties[Properties: (_Manager, _Link, _Delegate)](kind: type[Properties], path: str) -> Properties:
     names: list[str] = [each.encode_name for each in msgspec.structs.fields(kind)]
     interface = f"{_SERVICE}.{_INTERFACES[kind]}"
-    result = run(["busctl", "--json=short", "get-property", _SERVICE, path, interface, *names])
+    result = _busctl("get-property", _SERVICE, path, interface, *names)
     if not result.worked:
         raise UnknownScopesError(result.error)
     try:
@@ -220,3 +222,7 @@ def _read_properties[Properties: (_Manager, _Link, _Delegate)](kind: type[Proper
         return msgspec.convert(dict(zip(names, values, strict=False)), kind)
     except msgspec.DecodeError as error:
         raise UnknownScopesError(f"the output of busctl is unreadable: {error}") from None
+
+
+def _busctl(*arguments: str) -> CommandResult:
+    return run(["busctl", "--json=short", *arguments], timeout=TIMEOUT)
