@@ -57,13 +57,14 @@ class MeshListeners:
 
     async def update(self, addresses: Mapping[str, str], is_wanted: Callable[[str], bool]) -> None:
         """Listen at each of `addresses` (address to mesh id) that the host has and whose mesh `is_wanted`. An address
-        from an earlier call keeps its socket while the host has it, as the old address does after `rotate-key`.
+        from an earlier call has a socket whenever the host has it. After `rotate-key`, the old address is absent for a
+        moment, while it moves to a second interface.
 
         Raises `LocalError` (`cannot-listen`), but only after it has tried all addresses.
         """
         assert self._server is not None, "`attach` was called"
         async with self._update_lock:
-            candidates = {**self.addresses, **addresses}
+            candidates = {**self._mesh_by_address, **addresses}
             mesh_by_address = {address: mesh for address, mesh in candidates.items() if is_wanted(mesh)}
             available = _host_bindings() if mesh_by_address else []
             wanted = {binding for binding in available if binding.address in mesh_by_address}
