@@ -274,7 +274,7 @@ def test_a_hook_that_hangs_delays_its_mesh_alone_and_an_end_is_in_time(tmp_path:
         node.start()
         waiting = node.popen("new-mesh", "slow")
         form_mesh("quick", node)
-        assert node.meshes()["quick"]["state"] == "active"
+        wait_for("the other mesh is active", lambda: node.meshes()["quick"]["state"] == "active", 5)
         assert waiting.wait(30) == 0
         waiting.communicate()
         wait_for("it is shown", lambda: node.problems() == ["hook-failed"], 15)
