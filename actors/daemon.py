@@ -5,8 +5,6 @@ restart loses no packet (`LEFTOVERS_BY_SIGNAL`). A second signal kills it. SIGHU
 configuration, and does nothing if there is neither, as when the terminal closes.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import queue

@@ -1,7 +1,5 @@
 """Expands the arguments of `smeg-scenario run` into one `Run` per script and seed, and validates them up front."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 

@@ -7,8 +7,6 @@ A testbed (to users, a world) runs the hosts, either simulated or as real daemon
 expectation held. `DEFECT_CODES` are the errors that indicate a bug in the daemon, so they fail the run.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections import Counter

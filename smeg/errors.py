@@ -4,8 +4,6 @@
 the network may raise no other exception. A `Problem` can be sent to other actors and over the control socket.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

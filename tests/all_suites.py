@@ -1,7 +1,5 @@
 """`make test-all`: runs one suite after another, skips those that have passed on the same code, and prints a table."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Shared fixtures, the settings of property tests, and the order in which the files run."""
 
-from __future__ import annotations
-
 import gc
 import os
 import shutil

@@ -3,8 +3,6 @@
 Each page has one generated part between two marks. The text around it is written by hand.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Lists the tests that `make check` runs for the changed files."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterable

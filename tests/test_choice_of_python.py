@@ -1,7 +1,5 @@
 """`make install` says what is wrong with a Python before it changes anything."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

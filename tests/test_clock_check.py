@@ -1,7 +1,5 @@
 """A node whose clock is years behind signs nothing with a time limit: for all others it would have expired already."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

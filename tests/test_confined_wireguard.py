@@ -1,7 +1,5 @@
 """Ubuntu's AppArmor profiles let `wg` and `wg-quick` open files only in /etc/wireguard, and pipes."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,8 +1,6 @@
 """The control protocol: requests and replies are decoded as they were encoded. Malformed ones are refused, and the
 error does not repeat their content, which may be secret."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -1,7 +1,5 @@
 """Every link in the documentation works, every file, module and test that it names exists."""
 
-from __future__ import annotations
-
 import ast
 import re
 from importlib.util import find_spec

@@ -1,7 +1,5 @@
 """Errors can be pickled, so that another process gets them with their code, message and hint."""
 
-from __future__ import annotations
-
 import pickle
 
 import pytest

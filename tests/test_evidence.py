@@ -1,7 +1,5 @@
 """A failed test shows its daemons, keeps their state, and can be repeated with the same keys."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The guides are written for users."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

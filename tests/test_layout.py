@@ -1,7 +1,5 @@
 """The tests share code through helpers, so a test file can be changed or deleted by itself."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Whatever a member signs, no actor of another member fails, and every command still answers."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from datetime import UTC, datetime

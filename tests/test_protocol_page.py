@@ -1,7 +1,5 @@
 """The worked examples of docs/internals/protocol.md are what the code computes."""
 
-from __future__ import annotations
-
 from itertools import permutations
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The `repr` of an object leaves its secrets out, so no secret gets into a log or a traceback."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.node.mesh_entry import MeshEntry

@@ -1,7 +1,5 @@
 """An X25519 key of small order gives no shared secret. A certificate may have such a key, and it harms nobody else."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Runs the compiler of all meshes' access rules (ACLs) into nftables tables (`actors.acl.core`) as an actor."""
 
-from __future__ import annotations
-
 from actors.acl.core import DryRunTables, Rules
 from actors.runtime.address import ActorKind
 from actors.runtime.base import CoreActor

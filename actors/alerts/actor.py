@@ -4,8 +4,6 @@ Each attempt runs in a thread of its own, so a slow webhook delays no actor. A m
 message under way. This module loads `ssl`, so only a sender imports it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from threading import Thread

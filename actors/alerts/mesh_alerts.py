@@ -3,8 +3,6 @@
 The configuration takes precedence over `notify add`. A new webhook replaces the old one only after its test message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Describes a mesh as a sender of alerts sees it at one moment."""
 
-from __future__ import annotations
-
 from functools import cached_property
 
 from msgspec import Struct

@@ -5,8 +5,6 @@ the webhook takes its recovery. It ends only after `RECOVERY_SECONDS` without a 
 Its timer runs only between two calls of `count`. Times are monotonic seconds, except those called `wall`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from math import inf

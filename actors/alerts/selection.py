@@ -3,8 +3,6 @@
 A name is bound to a key once. So a member stays watched after a rename, and cannot hide by taking an ignored name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from smeg.commands.values import SHORT_ID_LENGTH

@@ -1,7 +1,5 @@
 """Decides what one mesh's webhook is sent next, and when a failed attempt is retried. It does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from hashlib import sha256
 

@@ -9,8 +9,6 @@ an admin on another machine take the same way, once the Mesh actor has authentic
 This actor also logs events and the changes that commands make. It feeds systemd's watchdog, unless an actor is stuck.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 

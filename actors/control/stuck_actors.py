@@ -4,8 +4,6 @@ A thread's CPU time grows whenever a system call returns, which tells a slow act
 measured by counting checks instead of by a clock, so that a suspend of the machine does not count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec import Struct

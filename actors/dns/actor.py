@@ -11,8 +11,6 @@ A short name is a single label, such as `web`. External domains lie outside the 
 only if the host's owner has accepted it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path

@@ -7,8 +7,6 @@
    (`ToUpstream`). It is asked as by any other process, so the exit node and kill switch apply.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Callable, Iterable, Sequence

@@ -3,8 +3,6 @@
 A container lacks the host's hosts file, and may lack its search domains. So a single-label query gets a CNAME.
 """
 
-from __future__ import annotations
-
 from smeg import messages as m
 from smeg.dns.zone import LookupResult, Zone
 from smeg.dns.zone_meshes import SHORT_LABEL, Name

@@ -7,8 +7,6 @@ mesh's records in external domains, such as `example.org`, if the peer's owner h
 State updates are indexed only when a device sends a query, so a node without devices does no such work.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import product
 

@@ -9,8 +9,6 @@ A device runs plain WireGuard, and reaches the mesh through its primary peer or 
 device was added by an admin on another machine, and gets no more from this host than a member does.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Callable, Iterable, Sequence

@@ -9,8 +9,6 @@ translated into the mapped subnet that stands for the server's LAN. That invalid
 # dnspython's records have no type annotations.
 # mypy: allow-untyped-calls
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from ipaddress import IPv4Address, IPv6Address
 

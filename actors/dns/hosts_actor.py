@@ -4,8 +4,6 @@ Each member gets its FQDN (`long`) and, unless that conflicts with another name,
 takes precedence over DNS. After a write, the actor tests that the names resolve, and reports the conflicts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv4Network
 from pathlib import Path

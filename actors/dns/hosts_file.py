@@ -12,8 +12,6 @@ else in the file is *foreign*, and stays as it is.
 Lines between the comments `BEGIN` and `END` are own lines without `OWN_COMMENT`. Releases up to 1.1 leave them behind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterable, Mapping
 from contextlib import suppress
 from io import BytesIO

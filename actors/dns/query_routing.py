@@ -31,8 +31,6 @@ of this host that the requester must not see. The first matching row applies:
 | a device | any other | `ToDeviceDns` if `deviceDns` is set, or `ToResolvers` |
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from ipaddress import ip_address
 

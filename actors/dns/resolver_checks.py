@@ -4,8 +4,6 @@ Each domain is checked once after a change. A failure is reported only if it rep
 starting. A failed lookup may leak to an external server, so retries back off exponentially. Times are monotonic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from msgspec import Struct

@@ -6,8 +6,6 @@ Answers are cached until the zone changes, because dnspython alone would reach o
 # dnspython's constructors of records have no type annotations.
 # mypy: allow-untyped-calls
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 from itertools import islice

@@ -1,8 +1,6 @@
 """Chooses the upstream servers for a name by the rules of systemd-resolved (systemd-resolved.service(8), "Protocols and
 Routing"). A *scope* is resolved's word for the servers of one link, or for the global servers."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from msgspec import Struct

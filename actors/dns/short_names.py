@@ -9,8 +9,6 @@ A DNS server on this host, such as dnsmasq, may serve the hosts file to non-memb
 such a host adds no new short names to that file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from enum import Enum, auto
 

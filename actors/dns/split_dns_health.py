@@ -4,8 +4,6 @@ A timeout alone proves little, because the server may itself be waiting for anot
 with a non-recursive query, and any answer counts as success. Probes run only while the domain is in use.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import dns.message

@@ -5,8 +5,6 @@ queries: the last that succeeded (the *control query*), and the last that failed
 even if the users have failed over to another exit node. Times are monotonic seconds.
 """
 
-from __future__ import annotations
-
 import dns.message
 from dns.rdatatype import RdataType
 

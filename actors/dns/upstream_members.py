@@ -4,8 +4,6 @@ If such a member uses this host as its exit node, its upstream queries arrive he
 servers would be a DNS loop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from ipaddress import IPv4Address, IPv6Address, ip_address
 

@@ -8,8 +8,6 @@ The actor also tests whether a member can be dialled (`DialBack`), sends to ever
 (`SendToKeyHolders`), and answers flush barriers (`CatchUp`) once it has worked off its backlog.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

@@ -6,8 +6,6 @@ adopted address stays until another one is adopted, because a closed connection 
 reports a new address, a few more members are dialled to confirm it.
 """
 
-from __future__ import annotations
-
 from collections import Counter, OrderedDict
 from collections.abc import Collection, Container
 

@@ -3,8 +3,6 @@
 The kernel measures the RTT of each gossip connection. Timeouts, such as for WireGuard handshakes, grow with it.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from math import ceil, log2
 

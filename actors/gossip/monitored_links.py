@@ -7,8 +7,6 @@ while there is another connection with the member. Clients are never dialled.
 The Gossip actor does the I/O, and names members by their ZeroMQ CURVE keys (`curve`). Times are monotonic seconds.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from contextlib import suppress
 from enum import Enum

@@ -4,8 +4,6 @@ Both events invalidate what the host has learned about the network, so the actor
 measurements on `SleptOrMoved`. Times are monotonic seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from math import inf
 

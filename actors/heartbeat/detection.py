@@ -1,7 +1,5 @@
 """Holds the configuration of failure detection. All times are in seconds."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from smeg.config.keys import DEFAULT_RESTART_GRACE

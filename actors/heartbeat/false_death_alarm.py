@@ -3,8 +3,6 @@
 All members forward reports, so only the first sender of each is counted. The alarm only informs the user.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from math import inf
 

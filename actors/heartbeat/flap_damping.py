@@ -5,8 +5,6 @@ another member lies, would lose packets with each false report. The delay is SWI
 to every member. It does not depend on who sends the reports, so no member is ever ignored. Times are monotonic seconds.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from actors.heartbeat.member_states import StateUpdate

@@ -12,8 +12,6 @@ A peer with hundreds of clients serves them round-robin: each gets one heartbeat
 or three. These clients keep their own phase, because thousands of heartbeats must not reach a peer at once.
 """
 
-from __future__ import annotations
-
 from math import ceil, remainder
 
 from actors.heartbeat.monitored_member import STAGGER

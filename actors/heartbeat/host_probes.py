@@ -5,8 +5,6 @@ long as its daemon is silent, and indefinitely if this peer cannot gossip with i
 probes. The caller sends them, and reports replies once the daemon is declared down. Times are monotonic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from typing import NamedTuple
 

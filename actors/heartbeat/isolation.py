@@ -7,8 +7,6 @@ An isolated client also sends heartbeats to a few contacts. Their replies bring 
 and the failures that it has missed, so it is not pruned, and learns which peers monitor it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set
 from random import Random
 

@@ -8,8 +8,6 @@
   because the leader may be on the other side of a partition.
 """
 
-from __future__ import annotations
-
 from random import Random
 
 from actors.heartbeat.isolation import Isolation

@@ -6,8 +6,6 @@ arrived for a while. A single pong proves nothing: the link may have come back j
 Times are from `LagMonitor.working_time`, which leaves out this node's own delays, so an overloaded node passes, too.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 CONTROL_PINGS = 2

@@ -13,8 +13,6 @@ for one of two reasons, and its answer to a later epoch clears both.
 - It has missed three epochs. Each node decides that for itself.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Collection, Container
 from dataclasses import dataclass, field

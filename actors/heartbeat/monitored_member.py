@@ -10,8 +10,6 @@ This detects a failure as fast as heartbeats to all observers would. Only unansw
 overloaded observer may have dropped the heartbeats. Times are monotonic seconds.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from msgspec import Struct

@@ -9,8 +9,6 @@ A timeout grows with the RTT (`margin`), and with the member's *lag*: the second
 its work. Times are monotonic seconds. `read_until` is the time up to which this node has read all incoming messages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from math import inf
 

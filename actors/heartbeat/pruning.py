@@ -5,8 +5,6 @@ A node's *lag* is the number of seconds by which it is behind with its work, for
 waits until this node has read its queued messages, and longer while it or a monitored member lags (`prune_delay`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from math import inf
 

@@ -7,8 +7,6 @@ clocks would have different lists, and could not read each other's answers. `epo
 payloads, which are encoded here because a bitmap has a meaning only together with its list.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator
 

@@ -7,8 +7,6 @@ the host (`host_probes.py`), and declare a silent one dead about 30 s after its 
 This applies to the default `restartGrace`. Any other value holds without that test, also for hosts that drop pings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from math import inf
 

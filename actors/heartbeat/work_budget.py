@@ -4,8 +4,6 @@ The bucket is not refilled while this node lags behind with its work (`LagMonito
 does less. One unit is about the work of sending one small message.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from actors.heartbeat.lag import LagMonitor

@@ -16,8 +16,6 @@ An owned table is a copy of the access rules with nftables' `flags owner`, which
 switch blocks the internet traffic that does not go through an exit node.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Container, Iterable, Iterator
 from functools import partial

@@ -5,8 +5,6 @@ ports are counted as in `dropped_packets.py`. All ports count together: a firewa
 UDP port of a web server.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv4Network

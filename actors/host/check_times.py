@@ -1,7 +1,5 @@
 """Schedules the *checks*, which reconcile the host with its desired state. All times are monotonic seconds."""
 
-from __future__ import annotations
-
 from math import inf
 
 from actors.host.ipv6_rules import OWN_ADDRESS_RULE

@@ -5,8 +5,6 @@ that actor and the daemon, so a confinement stays until that actor lifts it, or 
 The rules need only IPv6, because WireGuard passes no IPv4 packets from or to such a device.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from ipaddress import IPv6Network
 

@@ -9,8 +9,6 @@
 A `Layout` has the host's settings and meshes. `DEFAULT_ROUTE` (`::/0`) stands for its service as an exit node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from ipaddress import IPv4Network
 

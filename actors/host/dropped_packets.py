@@ -4,8 +4,6 @@ nftables counters count the traffic at four priorities of the input, output and 
 between the first two counters or between the last two, so packets that vanish there were dropped by a foreign chain.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import product

@@ -7,8 +7,6 @@ for each foreign rule with a source selector. A sample's `Goal` is where the ker
 As in `packet_path.py`, `DIRECT_MARK` lets a packet bypass the exit node, and `SHARED_MARK` routes it to shared subnets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from itertools import islice, product
 

@@ -5,8 +5,6 @@ result proves a fault, but correct results do not prove that there is none. A `L
 meshes, and in `facts` a snapshot of the kernel's network state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
 from ipaddress import ip_address, ip_network

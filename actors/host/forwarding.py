@@ -9,8 +9,6 @@ wherever possible, so that a tool such as Docker that enables it later gets what
 A `Layout` classifies the host's networks and interfaces. Source: the kernel's Documentation/networking/ip-sysctl.rst.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from msgspec import Struct

@@ -19,8 +19,6 @@ WireGuard's own packets are marked, so a tunnel never carries itself. These rule
 to ignore "no default route" in the lookups of a strict `rp_filter`, which can then drop replies from an exit node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from ipaddress import IPv6Interface, IPv6Network
 

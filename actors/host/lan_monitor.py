@@ -11,8 +11,6 @@ A mark outlasts a restart for a while (`inherited_marks`). It keeps the traffic 
 names take the place of the destinations.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from ipaddress import IPv6Network

@@ -1,7 +1,5 @@
 """Classifies a host's networks and interfaces by their role in routing and nftables."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network

@@ -8,8 +8,6 @@ The firewall mark cannot be that tag, because ordinary replies get the same mark
 tag is the packet's priority. Userspace overlays lose any tag, so `smeg/paths/member_endpoints.py` avoids them.
 """
 
-from __future__ import annotations
-
 from actors.host.layout import Layout
 from smeg.model.host_setup.nft_text import MESHES, Chains
 from smeg.model.tunnels.interface import DIRECT_MARK

@@ -8,8 +8,6 @@ A service address is translated in the same way, to this host's mesh address. It
 expose every port, and a UDP server that listens on all addresses would reply from the wrong one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from actors.host.layout import Layout

@@ -1,7 +1,5 @@
 """Collects the other actors' messages into the inputs of `plan.py`, including whether the kill switch is on."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from ipaddress import IPv6Address, ip_address
 from itertools import islice

@@ -6,8 +6,6 @@ A `Layout` adds the host's settings and meshes. `SINK_INTERFACE` is the dummy in
 A route is *default-like* if it is a default route, or one of the few parts into which a VPN splits one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import islice
 

@@ -1,7 +1,5 @@
 """Decides which offers the host is set up for, so that they may be advertised. `DEFAULT_ROUTE` is the exit node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv6Network
 from typing import NamedTuple

@@ -9,8 +9,6 @@ An `unreachable` route would not do. After that error, IPv6 chooses an address o
 up the route again, which then skips the shared subnets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from actors.host.layout import Layout

@@ -3,8 +3,6 @@
 A `Layout` says which role each of the host's networks has. Its `facts` are a snapshot of the kernel's network state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import cached_property
 from ipaddress import IPv4Address, ip_network

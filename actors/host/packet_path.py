@@ -38,8 +38,6 @@
 | excepted | | It is direct only while an exception covers it, and then becomes stale. Each user has their own. |
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import permutations
 

@@ -3,8 +3,6 @@
 `packet_path.py` shows how the nftables chains, routes and policy routing rules work together.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from ipaddress import IPv4Network, IPv6Network
 

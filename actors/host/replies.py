@@ -3,8 +3,6 @@
 The setting has already been saved. The reply waits until the setting is in effect, or a problem prevents that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import IPv4Network, IPv6Network
 from typing import NamedTuple

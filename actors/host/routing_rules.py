@@ -19,8 +19,6 @@ packets that have to use the exit node, and `SHARED_MARK` on those that may go t
 with a prefix length up to N (`suppress_prefixlength`). *Foreign* rules and VPNs are those of other programs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from ipaddress import IPv4Network
 from itertools import product

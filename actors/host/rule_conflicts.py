@@ -5,8 +5,6 @@ inserts its rules just before the first existing rule, so no fixed priority wins
 foreign rule: it keeps its own rules just before it (`routing_rules.py`) for as long as that rule exists.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterator
 

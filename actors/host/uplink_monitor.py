@@ -5,8 +5,6 @@ and counts the requests to these *known* destinations in buckets, by the last bi
 to go without an answer. For privacy, only 16 or 24 bits of each address are stored.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from math import inf
 

@@ -7,8 +7,6 @@ A token carries an invitation certificate. Any peer may admit a node while the t
 single point of failure. A peer counts its own countersignatures immediately, so it never spends one use twice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from hmac import compare_digest
 

@@ -3,8 +3,6 @@
 The packet filters must leave her out before she does: a client accepts all of the mesh's addresses from its peer.
 """
 
-from __future__ import annotations
-
 from smeg.crdt.inventory import Inventory
 from smeg.model.settings import tags
 from smeg.model.settings.owners import GUEST

@@ -7,8 +7,6 @@ sender was unknown and its replica differs. A former member instead gets the doc
 The sender need not be a member, so it is identified by `curve`, its public CURVE key (ZeroMQ's transport key).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 

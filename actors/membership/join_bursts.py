@@ -4,8 +4,6 @@ Each snapshot of the members wakes nearly all actors, and each gossip message wa
 burst both are delayed, unless the update is urgent. A burst begins when a token bucket runs empty. Times are monotonic.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from smeg.crdt.store_changes import StoreChanges

@@ -3,8 +3,6 @@
 A peer's replica may differ from those of thousands of clients at once. A refused requester retries in its next round.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from actors.membership.recovery import Recovery

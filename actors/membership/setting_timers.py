@@ -5,8 +5,6 @@ median of the members' clocks. A trial also times out once it has been known her
 clock cannot prolong it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from msgspec import Struct

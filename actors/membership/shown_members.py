@@ -3,8 +3,6 @@
 Hidden members (`actors/heartbeat/hiding.py`) are not listed, and get no tunnel.
 """
 
-from __future__ import annotations
-
 from smeg.documents.keys import NodeKey
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import NOBODY

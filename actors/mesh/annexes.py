@@ -8,8 +8,6 @@ Annexes share the sequence counter of the node's record. A withdrawn annex stays
 collect tombstones, the node raises the record's `floor` (the lowest valid counter) and re-signs the live annexes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from actors.mesh.record import OwnRecordWriter

@@ -1,7 +1,5 @@
 """Creates the background tasks (`Behaviour`) and the command handlers of this node in one mesh, and wires them up."""
 
-from __future__ import annotations
-
 from actors.mesh.admin.access_alarms import AccessAlarms
 from actors.mesh.admin.certificate_renewal import CertificateRenewer
 from actors.mesh.admin.evicting_devices import DeviceEvictionUpgrade

@@ -3,8 +3,6 @@
 A handler gets the validated arguments. It returns a `Change`, which includes the response, or raises `LocalError`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any

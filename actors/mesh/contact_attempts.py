@@ -2,8 +2,6 @@
 and when to give up. A contact is identified by the public key of its gossip socket (ZeroMQ CURVE). A token may also
 have bootstrap addresses without a key (`via`), at which further contacts are discovered."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from math import inf
 

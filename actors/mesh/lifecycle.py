@@ -1,7 +1,5 @@
 """Defines the life-cycle states of this node in one mesh, and the allowed transitions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum
 

@@ -3,8 +3,6 @@
 The *inventory* lists every node and device with access, or that could regain it. Commands can name all, but one that
 `smeg-cli members` omits never shadows one that it shows. An *owner* is the person to whom a machine belongs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from ipaddress import IPv6Address, ip_address
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Refuses the commands whose effect a member with 1.9.0 would not enforce."""
 
-from __future__ import annotations
-
 from actors.mesh.directory import MemberDirectory
 from smeg.model.membership.member_versions import require_upgraded
 

@@ -1,8 +1,6 @@
 """Creates a mesh: its root key, a first admin that the root key certifies, and this node's certificate from that admin.
 The two certificates are saved as `admission`. A `seed` is an Ed25519 secret key, and `wall` is in Unix seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from ipaddress import IPv4Network
 

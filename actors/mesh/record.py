@@ -5,8 +5,6 @@ The record with the highest counter (sequence number) wins, so the counter never
 fields that they own, and `publisher.py` decides when to call `sign_if_changed`.
 """
 
-from __future__ import annotations
-
 from random import Random
 
 from smeg.documents.addresses import MAX_COLLISION

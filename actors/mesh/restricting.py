@@ -1,7 +1,5 @@
 """Signs the restrictions of members and devices for `grant` and `revoke`, and warns of nodes that ignore them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from actors.mesh.context import MeshContext

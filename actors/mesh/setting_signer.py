@@ -6,8 +6,6 @@ even one. A number is skipped if the version in its slot is still needed. A copy
 the admins' clocks (`admin/setting_copies.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import IntEnum
 

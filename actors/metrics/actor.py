@@ -3,8 +3,6 @@
 This is an actor of its own, so that HTTP clients cannot delay the commands of users.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 

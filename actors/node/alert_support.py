@@ -1,7 +1,5 @@
 """Runs the Alerts actor only on a node that sends alerts, and passes the `notify` commands to it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from actors.node.environment import ActorOnDemand

@@ -4,8 +4,6 @@ The override lists meshes by id, so a mesh that is joined later stays isolated. 
 next `bridge on` would connect to meshes that the user has not named with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from actors.control.reports.shared.lookup import find_mesh

@@ -1,7 +1,5 @@
 """Dispatches the commands that the Control actor cannot answer itself: the Node actor executes or forwards them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Reads the configuration of the daemon from its file and its environment, at the start and for every reload."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from pathlib import Path

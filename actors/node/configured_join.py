@@ -7,8 +7,6 @@ After `leave-mesh` or an eviction, a marker on disk prevents rejoining until the
 membership ends in any other way, the node rejoins.
 """
 
-from __future__ import annotations
-
 from actors.node.factory import ActorFactory
 from actors.node.mesh_entry import MeshEntry, MeshProgress
 from actors.node.meshes import Meshes

@@ -4,8 +4,6 @@ The Store actor watches the keys and the files of the meshes. A mesh that it can
 started as soon as it is readable again. The runtime overrides are a part of the configuration, and are read again here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from actors.node.reloading import ReloadHandler

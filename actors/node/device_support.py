@@ -1,7 +1,5 @@
 """Decides whether this host must serve DNS to devices (such as phones), and rejects devices that it cannot serve."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from actors.node.environment import ActorForDevices

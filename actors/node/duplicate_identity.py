@@ -6,8 +6,6 @@ with a configured token and without admin keys moves its state aside and exits.
 `actors/program.py` starts it again, and it joins with new keys.
 """
 
-from __future__ import annotations
-
 from actors.mesh.identity.duplicate_identity import DuplicateDetector, Pause
 from actors.node.configured_join import ConfiguredJoin
 from actors.node.factory import ActorFactory

@@ -3,8 +3,6 @@
 `actors/daemon.py` builds the real environment, and `scenarios/simulated/simulation.py` that of a simulated host.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from ipaddress import IPv4Network
 

@@ -5,8 +5,6 @@ They refuse to contradict the configuration keys `exitUse` and `exitOffer`. Only
 The handlers share one signature for `overrides.py`, so all take the Unix time `wall`.
 """
 
-from __future__ import annotations
-
 import os
 
 from smeg.commands.exits import AdvertiseExitRequest, PauseExitRequest, UseExitRequest

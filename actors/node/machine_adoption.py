@@ -4,8 +4,6 @@ After a week of them, the Store saves this machine as that of the keys. Only run
 is switched off cannot meet its original.
 """
 
-from __future__ import annotations
-
 from smeg import messages as m
 from smeg.model.storage.machine import HOURS_UNTIL_ADOPTION, MachineChange
 from smeg.util.core import Message

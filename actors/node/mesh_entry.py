@@ -4,8 +4,6 @@
 changes only by the transition table `_NEXT_PHASE`. An event without a transition is ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 

@@ -6,8 +6,6 @@ interface is removed, the actors stop, and then the Store actor deletes the mesh
 keys, the meshes are paused: they have neither actors nor an interface, but stay on disk.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from actors.control.reports.shared.lookup import find_mesh

@@ -4,8 +4,6 @@ A reload restarts an actor if a value in its `depends_on` has changed. Rarely us
 dnspython and the port mapping clients, they would make every daemon a tenth larger and slower to start.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from glob import glob
 from hashlib import blake2b

@@ -4,8 +4,6 @@ The overrides are kept in the state folder. `reloading.py` applies the new confi
 once it has taken effect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ They need the host's mesh addresses, the routes and the members' names. Each act
 `MeshSetUp`. All of it follows from the state folder, so no other member has to be online.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from itertools import product
 

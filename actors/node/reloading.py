@@ -7,8 +7,6 @@
    and the Node actor starts a new one.
 """
 
-from __future__ import annotations
-
 from actors.host.plan import host_settings
 from actors.node.environment import ActorEnvironment
 from actors.node.factory import ActorFactory

@@ -4,8 +4,6 @@ They are runtime overrides (`overrides.py`), and refuse to change a subnet that 
 `config.shared` holds the subnets that the commands have added, and `config.shared_in_force` those of both sources.
 """
 
-from __future__ import annotations
-
 from smeg.commands.shares import Ipv4Request, ShareRequest, SubnetArguments
 from smeg.config.configuration import Config
 from smeg.errors import set_in_configuration_error

@@ -4,8 +4,6 @@ A stage begins when the previous one has finished or timed out. Before its `Stop
 it remove its external state, unless that state is left for the next daemon. Failed actors are not restarted.
 """
 
-from __future__ import annotations
-
 from actors.node.meshes import Meshes
 from actors.node.supervision import Supervisor
 from actors.runtime.address import ActorKind

@@ -4,8 +4,6 @@ An actor occupies a slot: the pair of its kind and its mesh id, which is empty f
 passive: the Node actor inspects the slots, and decides what to start and when. Times are monotonic seconds.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterable
 

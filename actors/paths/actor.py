@@ -1,7 +1,5 @@
 """Runs the negotiation of paths and preshared keys with a mesh's members (`actors.paths.core`) as an actor."""
 
-from __future__ import annotations
-
 from actors.paths.core import Paths
 from actors.runtime.address import ActorKind
 from actors.runtime.base import CoreActor

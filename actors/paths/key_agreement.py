@@ -4,8 +4,6 @@ The initiator sends a public key, and the responder encapsulates a secret to it.
 this secret, both identities and the transcript, so the key is valid for no other pair and no other exchange.
 """
 
-from __future__ import annotations
-
 import hashlib
 
 from cryptography.hazmat.primitives.hashes import SHA256

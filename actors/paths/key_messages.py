@@ -3,8 +3,6 @@
 The coordinator offers new keys, and says when to switch. A preshared key is never sent, only its fingerprint.
 """
 
-from __future__ import annotations
-
 import struct
 from enum import Enum
 

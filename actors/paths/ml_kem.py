@@ -4,8 +4,6 @@ Older versions of that package lack it, and so do some builds of OpenSSL. Then `
 preshared keys, and `status` says why.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from cryptography.exceptions import UnsupportedAlgorithm

@@ -4,8 +4,6 @@
 cause its events. `core.py` combines their states into one `Agreement` for each member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 

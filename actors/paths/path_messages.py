@@ -4,8 +4,6 @@ A message is signed by its author and addressed to one member. A member that for
 author's WireGuard packets. So the addressee learns the public endpoint of an author behind NAT, as with STUN.
 """
 
-from __future__ import annotations
-
 import struct
 from enum import Enum
 

@@ -1,7 +1,5 @@
 """Holds the state of the preshared key of one tunnel. The end that offers and switches keys is the *coordinator*."""
 
-from __future__ import annotations
-
 from math import inf
 
 from msgspec import Struct

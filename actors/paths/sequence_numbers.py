@@ -4,8 +4,6 @@ The numbers follow the author's wall clock, and so keep growing after a restart.
 addressee drops the requests, and tells the author the highest number that it has seen. The author continues from there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container
 
 from smeg.documents.keys import NodeKey

@@ -1,7 +1,5 @@
 """Finds the tunnels that carry traffic, by WireGuard's byte counters. Handshakes and keepalives do not count."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from smeg.model.tunnels.interface import PeerStats, has_session

@@ -3,8 +3,6 @@
 The calls to the router (`smeg/edges/port_mapping/mappings.py`) block, so they run on a worker thread.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from math import inf

@@ -4,8 +4,6 @@ The uplink is checked by TCP connections to the targets of `exitProbe`, and an a
 to it. `smeg.model.routes.probing` debounces the results. `ServiceMonitor` runs the checks of service addresses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv6Network
 

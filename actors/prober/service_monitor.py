@@ -5,8 +5,6 @@ A check passes from its first success on. `FAILURE_THRESHOLD` failures in a row 
 providers may be slow at once. The caller supplies the probes, so this does no I/O.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from ipaddress import IPv4Address
 from math import inf

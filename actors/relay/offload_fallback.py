@@ -9,8 +9,6 @@ handshake begins one. But only those without another explanation count as *failu
 are reported. Throughout, `ends` are the WireGuard keys of a pair, and times are monotonic seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from math import inf
 

@@ -11,8 +11,6 @@ in the kernel (*offload*), and detects bulk transfers, whose packets GRO can bat
 Source: the WireGuard paper (Donenfeld, 2017), section 5.4.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping
 from math import inf

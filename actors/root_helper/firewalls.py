@@ -6,8 +6,6 @@ between members, from members to networks `beyond` the meshes, and from subnets 
 A policy cannot match interfaces, so it matches the networks that are `routed` through them.
 """
 
-from __future__ import annotations
-
 import threading
 from ipaddress import ip_network
 

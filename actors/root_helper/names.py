@@ -4,8 +4,6 @@ Only names in the mesh zone, or in other domains that root has explicitly accept
 are all configurations since the helper's start. Each counts, because after a reload the daemon must remove old names.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 import time

@@ -5,8 +5,6 @@ its daemon. One that hangs would keep its lock and its privileges, and could res
 identified only through /proc, which the daemon's user cannot forge.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from pathlib import Path

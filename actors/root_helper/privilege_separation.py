@@ -4,8 +4,6 @@ This happens if the daemon starts as root, and the systemd unit sets `OWN_USER_V
 folder.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import traceback

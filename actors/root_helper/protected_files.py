@@ -3,8 +3,6 @@
 A daemon that has dropped root reads these files through its root helper, and cannot write them.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from smeg.commands.names import NEEDS_ROOT

@@ -1,7 +1,5 @@
 """Executes the unprivileged daemon's requests in the root helper. Modules that few hosts need are imported lazily."""
 
-from __future__ import annotations
-
 import os
 import socket
 import time

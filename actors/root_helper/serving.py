@@ -1,7 +1,5 @@
 """Runs the root helper's main loop, which serves each call of the daemon on a new thread until the daemon exits."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -3,8 +3,6 @@
 wireguard-go exits when the owner or mode of its socket changes, so the socket of a running process is left alone.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -3,8 +3,6 @@
 Payloads are not verified here. A member can forge a high priority, so no priority is exempt from the limits.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from smeg import messages as m

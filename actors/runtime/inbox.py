@@ -5,8 +5,6 @@ lies between them: that message may depend on the older state, as a `Reply` does
 So each non-state message is handled with exactly the states that were sent before it.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from actors.runtime.inbox_gossip import GOSSIP_TYPES, WaitingGossip

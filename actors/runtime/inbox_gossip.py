@@ -4,8 +4,6 @@ Gossip has a separate byte budget, so it never displaces local messages. An over
 one pass, which keeps the amortised cost of a message low.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Hashable, Iterator, Sequence
 from typing import get_args

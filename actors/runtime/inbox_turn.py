@@ -4,8 +4,6 @@ One turn of the inbox covers exactly the messages that wait at its start. A shor
 actor read requests faster than it sends the responses, which come through its inbox.
 """
 
-from __future__ import annotations
-
 from actors.runtime.address import Address
 
 

@@ -1,7 +1,5 @@
 """Defines what a runtime provides to actors: clocks, random numbers, mailboxes and logging."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Protocol
 

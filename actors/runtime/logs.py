@@ -3,8 +3,6 @@
 Bytes and invitation tokens are redacted, in case code logs a secret by mistake.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import re

@@ -4,8 +4,6 @@ The delivery order is drawn from a seed. Equal seeds give equal traces, in any p
 failing actor fails the run, unless `VirtualRuntime.tolerant` is set.
 """
 
-from __future__ import annotations
-
 import gc
 import itertools
 import math

@@ -3,8 +3,6 @@
 The Node actor broadcasts a new `ActorRegistry` whenever an actor starts, fails or is told to stop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -13,8 +13,6 @@ If a mesh cannot be saved, loaded or deleted, the Node actor gets `DiskFailed`. 
 admin keys, and root keys (the trust anchors of meshes), that exist only on this node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path

@@ -4,8 +4,6 @@ Such a node has no kernel interface. Instead, each mesh has a helper: a `smeg-ne
 a TCP/IP stack. `STACKS` is the daemon's registry of these helpers, by interface name.
 """
 
-from __future__ import annotations
-
 import os
 from collections import deque
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Decides whether to retry a refused connection, because its target may not have loaded this newcomer into its ACL."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address, ip_network
 from math import inf

@@ -1,7 +1,5 @@
 """Stands in for the host's routing table and resolver under userspace networking: finds the mesh for a destination."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from ipaddress import IPv4Address, IPv4Network, IPv6Address
 

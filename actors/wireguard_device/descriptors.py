@@ -1,7 +1,5 @@
 """Lets several parts of one actor poll their own file descriptors. The actor's inbox polls the union of them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 SetDescriptors = Callable[[tuple[int, ...]], None]

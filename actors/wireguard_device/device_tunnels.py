@@ -9,8 +9,6 @@ The device may have switched just before, and would not notice the end of its se
 handshake itself, which the device answers only if the config for this node is still active.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from math import inf
 

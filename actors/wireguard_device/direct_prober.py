@@ -3,8 +3,6 @@
 `planner.view` is a snapshot of the mesh. Its `direct_candidates` has the endpoints to probe (as in ICE), by member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set as AbstractSet
 
 from actors.wireguard_device.interface import Interface

@@ -8,8 +8,6 @@ Such a device must be *confined* first: a table that survives a flush drops all 
 3. The confinement ends only after a plan in which the device is enabled, or has no tunnel.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from smeg import messages as m

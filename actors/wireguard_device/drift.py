@@ -4,8 +4,6 @@ WireGuard roams: it replies to where the last packet came from. That is how it f
 late packet can also pull a tunnel back to a path that both ends have left, and reconciliation would not notice that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from actors.wireguard_device.interface import Stats

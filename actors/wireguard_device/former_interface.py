@@ -5,8 +5,6 @@ mirrors the peers of the interface with the present key, and is removed when the
 has the other side: how members reach this interface.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import closing
 from ipaddress import IPv6Interface

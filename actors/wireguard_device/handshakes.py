@@ -8,8 +8,6 @@ Two handshakes that cross cancel each other. So the end with the lower key start
 handshake was completed a little later. If a handshake fails, `smeg/paths/endpoint_search.py` repeats it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterable, Mapping
 
 from actors.wireguard_device.drift import FormerRelays

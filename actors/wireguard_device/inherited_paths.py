@@ -4,8 +4,6 @@ If packets to a member take another path than the default one, which follows fro
 two ends have agreed on that path. The other end still uses it, and accepts packets by no other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from smeg.documents.addresses import host_prefix

@@ -4,8 +4,6 @@ Reading thousands of peers from the system is slow. So the cache is changed only
 After a failure, or when another process has changed the interface, it is read again.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Debounces the kernel's notifications of foreign changes to links, addresses and routes into one check."""
 
-from __future__ import annotations
-
 from actors.wireguard_device.descriptors import SetDescriptors
 from actors.wireguard_device.interface import Interface
 from smeg.util.schedule import Schedule

@@ -1,7 +1,5 @@
 """Schedules the echo requests for each path in use, and computes its RTT, loss and MTU from the replies."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping
 from itertools import count, groupby
 from math import inf

@@ -1,7 +1,5 @@
 """Builds each member's `PathState` from the negotiated paths, the tunnels over TCP and the last poll of WireGuard."""
 
-from __future__ import annotations
-
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey

@@ -12,8 +12,6 @@ The cache is rebuilt for all members if this node itself changes, or if a client
 A *peer* is a member with that role. WireGuard's entries are `wg_peers`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections import defaultdict
 from collections.abc import Collection, Mapping

@@ -4,8 +4,6 @@ Devices with a tunnel to this node (`View.served_devices`) are treated like memb
 `Table.OWN` has the `own_routes`, for packets from this node's address. WireGuard's own packets skip `Table.UNMARKED`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Network, IPv6Network
 

@@ -3,8 +3,6 @@
 This belongs to the WireGuard device actor. The Relay actor has other sockets on the same port.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Protocol

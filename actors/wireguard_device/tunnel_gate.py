@@ -8,8 +8,6 @@ through another member's tunnel: that of a device's peer, or of a relay that dec
 IPs, because the tunnels that she relays for others must not wait.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv6Address, IPv6Network
 

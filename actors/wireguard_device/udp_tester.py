@@ -1,7 +1,5 @@
 """Sends the handshake initiations by which `UdpTests` checks whether UDP works, and evaluates the responses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from actors.wireguard_device.interface import Interface

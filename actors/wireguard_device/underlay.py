@@ -1,7 +1,5 @@
 """Declares how the tunnels use the host's own network, the underlay. The daemon and the simulator each implement it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from ipaddress import IPv4Address, IPv6Address
 from typing import Protocol

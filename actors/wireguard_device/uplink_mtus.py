@@ -5,8 +5,6 @@ refuses a batch of such packets (UDP GSO), so a WireGuard that sends batches wou
 If not even `MIN_MTU` fits, fragments are needed, and the meter turns batches off while that path is in use.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from msgspec import Struct

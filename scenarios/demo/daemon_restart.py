@@ -3,8 +3,6 @@
 These hosts share the real machine's folders, so they never run `up`, which would change it.
 """
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ if NETSTACK=1 is in the environment and Go builds it, and otherwise without tunn
 instead. With KEEP=1, it finally opens a shell on a host.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ Each host is a set of namespaces (`scenarios.real.hosts`), and is set up with `u
 on isolated ports of the switch, which needs no firewall. Such a port reaches only those that are not isolated.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Sequence

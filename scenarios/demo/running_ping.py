@@ -1,7 +1,5 @@
 """Pings in the background, and notes when each reply arrives, so that the demo can measure an outage."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

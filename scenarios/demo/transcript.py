@@ -1,7 +1,5 @@
 """Runs the demo's commands on its hosts, and prints them with their output in at most 80 columns, also in a pipe."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Injects a script's faults into the real testbed: network faults at the switch, others at the affected hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from scenarios.real.real_host import RealHost

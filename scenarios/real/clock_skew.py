@@ -6,8 +6,6 @@ A `sitecustomize` loads this module first, so it affects all callers of `time.ti
 nanosecond variants. Timeouts within C libraries follow the true clock.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

@@ -4,8 +4,6 @@ A `ControlClient` has one request in flight, and passes the reply to a callback.
 and reconnects, so that a late reply is never attributed to the next request.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Mapping
 from pathlib import Path

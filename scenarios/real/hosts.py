@@ -11,8 +11,6 @@ creator is closed: by `close`, by an exception or by `kill -9`. The kernel then 
 and folder inside. A process that the creator forks without exec also keeps that pipe open.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Builds the PATH for processes that tests and scenarios start."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

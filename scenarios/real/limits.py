@@ -1,8 +1,6 @@
 """Probes the kernel's features in temporary namespaces, and lists the parts of a script that the real testbed cannot
 execute or observe on this machine. They are reported before the run starts."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass

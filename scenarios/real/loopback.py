@@ -4,8 +4,6 @@ loopback.
 Such hosts need no privileges, and have no interfaces. They implement the part of `hosts.py` that the demo uses.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """Forms the real testbed's meshes as a user would: starts the daemons, then runs `new-mesh`, `invite`, `join-mesh`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 

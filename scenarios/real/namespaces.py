@@ -1,7 +1,5 @@
 """Keeps a set of Linux namespaces alive with a holder process, and runs commands in them with `nsenter`."""
 
-from __future__ import annotations
-
 import os
 import re
 import select

@@ -3,8 +3,6 @@
 The router drops inbound packets that belong to no tracked connection. `FIREWALL` does the same on a single host.
 """
 
-from __future__ import annotations
-
 import subprocess
 from ipaddress import IPv4Address
 

@@ -1,7 +1,5 @@
 """Implements ping and traceroute for the real testbed, and detects routing loops by counting expired hop limits."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from ipaddress import IPv4Address

@@ -3,8 +3,6 @@
 One long-running `pinger.py` process per host sends them, which saves a process per ping. Nothing here blocks.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -5,8 +5,6 @@ then `reply`, `exceeded`, `unreachable` or `failed`, then the responding address
 also accepts and closes TCP connections there, for exit probes. It needs only the standard library.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import socket

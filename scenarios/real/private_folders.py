@@ -4,8 +4,6 @@ That command writes a configuration, groups, the hosts file, a state folder and 
 `/run` with the real machine, which has to stay untouched.
 """
 
-from __future__ import annotations
-
 import shlex
 import sys
 from pathlib import Path

@@ -1,8 +1,6 @@
 """Signals and reaps processes in a host's namespaces. Each is the child of an `nsenter`, which stops itself when its
 child is stopped, and so needs its own SIGCONT."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Implements the single-threaded event loop of the real testbed, for ZeroMQ sockets, pipes and timers."""
 
-from __future__ import annotations
-
 import heapq
 import time
 from collections.abc import Callable

@@ -1,8 +1,6 @@
 """Configures one host of the real testbed, starts and stops its daemon, and injects host faults: kill, pause, power
 loss, address change, full disk, corrupt state and clock skew."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

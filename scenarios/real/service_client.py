@@ -1,7 +1,5 @@
 """Controls the `service_program.py` of one host of the real testbed. Nothing here blocks."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections import deque

@@ -5,8 +5,6 @@ with an IPv4 address connects there, and the outcome is a line on stdout: `reply
 error. It needs only the standard library.
 """
 
-from __future__ import annotations
-
 import socket
 import sys
 from contextlib import suppress

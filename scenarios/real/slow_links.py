@@ -5,8 +5,6 @@ After a line `PORT DELAY REORDERED` on stdin, each frame of that link takes DELA
 fraction REORDERED of the frames to the host takes up to `LATE_SECONDS` more. It needs only the standard library.
 """
 
-from __future__ import annotations
-
 import heapq
 import os
 import random

@@ -5,8 +5,6 @@ IPv6 too. So a machine with Docker would turn every host into a router. Docker a
 bridged packets through the IP firewall in all namespaces.
 """
 
-from __future__ import annotations
-
 import shlex
 
 # Changing `forwarding` also changes `accept_redirects`, so it comes first. A kernel may lack IPv6 or newer settings.

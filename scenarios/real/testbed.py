@@ -3,8 +3,6 @@
 All hosts are inside one `World`, a set of namespaces that the kernel cleans up however the run ends.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Mapping, Sequence

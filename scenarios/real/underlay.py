@@ -5,8 +5,6 @@ delays, duplicates and reorders. Without netem, `slow_links.py` and nftables' `d
 name of its port on the switch. Times are in seconds.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Callable, Iterable

@@ -4,8 +4,6 @@ The daemon is polled twice a second, and its event log supplies the changes in b
 view stays valid for `STALE_AFTER` seconds.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Draws the SVG charts of a run's report: the leader, the number of live members, and the traffic over time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from html import escape
 from itertools import pairwise

@@ -1,8 +1,6 @@
 """Computes the liveness heat map of a run's report, with a row for each host and a column for each time slot. A cell
 encodes whether the host was up, and which fraction of the running members considered it dead."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Builds the HTML and SVG elements, inline PNG images and formatted numbers of a run's report."""
 
-from __future__ import annotations
-
 import zlib
 from base64 import b64encode
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 Equal runs give equal pages. The page is complete without its JavaScript, which only shows the values under the pointer.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from html import escape

@@ -1,7 +1,5 @@
 """Collects the data of a finished run for its report, and computes the time span of each event."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Draws the SVG strips of a run's report, which share one time axis: the events and the liveness heat map."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from html import escape
 from math import floor, log10

@@ -3,8 +3,6 @@
 Each check returns a description of its failure, or an empty string if it passes.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Defines the exit statuses of `smeg-scenario`, and maps errors to them."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable
 from typing import NoReturn

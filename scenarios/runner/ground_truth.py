@@ -3,8 +3,6 @@
 The state follows only from the applied actions and their times, so it is the same on both testbeds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum
 from math import inf

@@ -1,7 +1,5 @@
 """Resolves a script's selectors, such as `leader` or `2 of peers`, to host names. Random choices use the run's seed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from random import Random
 

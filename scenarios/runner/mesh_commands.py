@@ -1,7 +1,5 @@
 """Executes the script actions that are requests to a daemon, such as `join` and `evict`, on either testbed."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """Logs the liveness changes, routing loops and problems that daemons report, for the checks and the run's record."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

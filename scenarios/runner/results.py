@@ -1,7 +1,5 @@
 """Defines the result of a run: a pass or fail verdict for each expectation, the executed events, and observations."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

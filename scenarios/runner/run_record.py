@@ -1,7 +1,5 @@
 """Writes and reads the JSON record of a run: the parameters needed to replay it, and everything that was observed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass

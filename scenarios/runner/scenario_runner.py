@@ -5,8 +5,6 @@ queued actions: one per host if it is staggered, and one with `undo` for the end
 applies each action, and `GroundTruth` records it. `Checks.failure` evaluates the expectations.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import deque
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ There is a simulated and a real implementation (`--world`). Before the run, `lim
 observe. Hosts are identified by their names in the script. Times are seconds since the end of setup.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

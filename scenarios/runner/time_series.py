@@ -1,7 +1,5 @@
 """Records the time series of a run for its report: every state change of a host, and a sample each second."""
 
-from __future__ import annotations
-
 from collections import Counter
 from statistics import median_low
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Sends periodic pings between hosts, and measures their loss, their RTT, and the longest time without a reply."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Evaluates the checks that measure something: the outages, loss and latency of `traffic`, and changes of relay."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from math import inf

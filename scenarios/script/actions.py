@@ -12,8 +12,6 @@ To add a verb:
 4. Run `python -m tests.scenarios.schema >docs/scenario.schema.json`.
 """
 
-from __future__ import annotations
-
 from scenarios.script.host_actions import (
     Advertise,
     Clock,

@@ -1,8 +1,6 @@
 """Validates a parsed script as a whole: finds unknown names, inconsistent groups, meshes and bridges, actions that can
 affect no host, and checks that can never fail or never pass."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial

@@ -3,8 +3,6 @@
 Each class is one check, `KnownByAll` for `known-by-all`. Its docstring and annotations appear in the JSON schema.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from ipaddress import IPv6Network
 from typing import Annotated, Literal

@@ -1,7 +1,5 @@
 """Locates script files and the scenarios of the built-in library, and formats their paths for messages."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from shlex import quote

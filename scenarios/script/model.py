@@ -1,7 +1,5 @@
 """Defines a parsed scenario script: its hosts, meshes, timeline and expectations, independent of YAML and testbeds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from enum import Enum

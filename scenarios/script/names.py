@@ -1,7 +1,5 @@
 """Extracts the names of groups, hosts, meshes and events that an action or a check refers to, and validates hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Literal
 

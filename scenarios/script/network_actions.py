@@ -1,8 +1,6 @@
 """Defines the script verbs that inject network faults or generate traffic.
 Each class is one verb, and its docstring appears in the JSON schema (see `actions.py`)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Annotated
 

@@ -4,8 +4,6 @@ It walks PyYAML's node tree, so scalars stay text until `values.py` parses them.
 yields nothing if the value is invalid. `checking.py` then validates the script as a whole.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from difflib import get_close_matches
 from pathlib import Path

@@ -1,8 +1,6 @@
 """Defines and parses the selectors by which a script picks hosts: by name, by a property, or at random.
 `scenarios/runner/host_chooser.py` resolves them during the run."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,8 +1,6 @@
 """Derives the keys and value types of a script's mappings from the dataclasses of verbs, checks and groups. The parser,
 the writer and the JSON schema all use these tables."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import MISSING, dataclass, fields
 from functools import cache

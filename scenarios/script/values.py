@@ -3,8 +3,6 @@
 A parser takes the text of one YAML scalar, and raises `ValueError` with a message for the user if it is invalid.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass

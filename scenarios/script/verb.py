@@ -3,8 +3,6 @@
 A verb overrides these attributes to tell the runner, the checks, the reports and the script generator how to treat it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import ClassVar, Literal

@@ -1,7 +1,5 @@
 """Serialises a `Script` as readable YAML, for generated and shrunk scripts. It is the inverse of `reading.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum
 from ipaddress import IPv6Network

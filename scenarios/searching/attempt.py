@@ -1,7 +1,5 @@
 """Runs a script once in the simulator, and classifies its failures for the soak test and the shrinker."""
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Collection

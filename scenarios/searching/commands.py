@@ -1,8 +1,6 @@
 """Implements the commands of `smeg-scenario` that search for failures: `draw` prints a random script, `soak` runs many
 of them, and `shrink` minimises a failing one."""
 
-from __future__ import annotations
-
 import time
 from math import isnan
 from pathlib import Path

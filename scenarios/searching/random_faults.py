@@ -4,8 +4,6 @@ Faults may overlap, but a host has at most one at a time, and the network at mos
 mesh's peers are unavailable at once, except in scripts with a mass outage.
 """
 
-from __future__ import annotations
-
 from random import Random
 
 from scenarios.script.actions import VERBS

@@ -5,8 +5,6 @@ hosts. After that event, the meshes must recover completely. The scripts of even
 instead, and come from `random_traffic.py`.
 """
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 from itertools import pairwise
 from random import Random

@@ -7,8 +7,6 @@ and that the traffic recovers.
 Events and checks are written in the YAML of scenario scripts: see `scenarios/script/actions.py` and `expectations.py`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from random import Random
 from typing import Any

@@ -4,8 +4,6 @@ Removing an item also removes everything that refers to it. The other events kee
 harder to pass than the original, so a fault must not lose the event that reverts it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection
 

@@ -4,8 +4,6 @@ Failure-Inducing Input", 2002), and greedily removes groups, meshes and hosts.
 The caller supplies the function that runs a script, and a limit on the number of runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ Each failing script is saved together with its shrunk version. `SoakState` is sa
 soak test can continue with the next seed.
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import time

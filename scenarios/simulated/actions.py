@@ -1,7 +1,5 @@
 """Injects a script's faults into the simulator: into the simulated network, or into the affected hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from scenarios.runner.testbed import ResolvedAction

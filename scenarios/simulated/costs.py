@@ -12,8 +12,6 @@ The figures were measured on an AMD EPYC, and are rounded.
 The model omits process startup, signatures, and all work that grows with the size of a message.
 """
 
-from __future__ import annotations
-
 from smeg import messages as m
 from smeg.util.core import Message
 

@@ -3,8 +3,6 @@
 The script's `traffic` and the daemons' own echoes travel like this. The checks use `Packets.walk`, which is instant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial

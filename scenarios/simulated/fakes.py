@@ -1,7 +1,5 @@
 """Provides the fakes of a simulated daemon: its control actor, disk, uplink prober, underlay, interface and ML-KEM."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import shake_256

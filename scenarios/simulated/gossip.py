@@ -1,7 +1,5 @@
 """Runs the daemon's Gossip actor on fake sockets. `transport.py` has those for TCP."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterator, Mapping
 from math import ceil
 

@@ -5,8 +5,6 @@ The reply comes at once or never, and costs the probed daemon no CPU time. `unde
 scripts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from ipaddress import IPv6Address
 

@@ -4,8 +4,6 @@ NATs work as in Linux: filtering is address- and port-dependent (RFC 4787), and 
 filters in the same way without translating addresses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address

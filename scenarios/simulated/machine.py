@@ -1,7 +1,5 @@
 """Gives the fake sockets of one Gossip actor their network, addresses and CPU, and a way to wake the actor."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

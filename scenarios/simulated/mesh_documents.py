@@ -3,8 +3,6 @@
 This skips the join protocol, whose messages would be quadratic in the number of members.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 

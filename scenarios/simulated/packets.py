@@ -5,8 +5,6 @@ accepts the packet only if the source is in the sender's allowed IPs. A `Find` c
 packets for a peer. By default it is the host with the peer's key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum

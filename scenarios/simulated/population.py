@@ -1,7 +1,5 @@
 """Creates a simulated mesh with thousands of members at once, by writing its signed documents to the hosts' disks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from actors.runtime.virtual import WALL_START

@@ -5,8 +5,6 @@ progress at the same rate, and an actor gets its next message when its work is d
 its own actor.
 """
 
-from __future__ import annotations
-
 from actors.runtime.address import Addressable
 from actors.runtime.virtual import VirtualRuntime
 from scenarios.simulated import costs

@@ -1,8 +1,6 @@
 """Extends the simulator's `Host` for scenario scripts: restarts its daemon, injects host faults, and records the
 daemon's view of each mesh for the checks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial

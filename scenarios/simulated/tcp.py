@@ -6,8 +6,6 @@
 - Data for an end that no longer exists is answered with a reset.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Implements ping and traceroute between simulated hosts, over their WireGuard interfaces and the simulated network."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import nullcontext
 from ipaddress import IPv4Address, IPv6Address, IPv6Network

@@ -3,8 +3,6 @@
 Hosts are identified by their ZeroMQ CURVE public keys (`curve`).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Container, Iterable
 from functools import partial

@@ -7,8 +7,6 @@ An interface sends on its own only for a persistent keepalive: when that is enab
 `REKEY_TIMEOUT` while the peer is unreachable.
 """
 
-from __future__ import annotations
-
 from itertools import count
 
 from scenarios.simulated.network import Network

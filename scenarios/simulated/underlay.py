@@ -1,8 +1,6 @@
 """Gives a simulated daemon access to the simulated internet: its own addresses, and the UDP packets that the daemon
 sends and receives itself, such as handshake probes and relayed packets."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from functools import partial
 from ipaddress import IPv6Address

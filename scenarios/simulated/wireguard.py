@@ -10,8 +10,6 @@ Otherwise, and during a check, they arrive at once or never.
 Packets have WireGuard's sizes, indexes and `mac1`, which relays and daemons read. Nothing is encrypted.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

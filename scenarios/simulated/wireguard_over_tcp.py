@@ -3,8 +3,6 @@
 On each host, every tunnel has a proxy port on 127.0.0.1, which WireGuard uses as the peer's endpoint.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import count

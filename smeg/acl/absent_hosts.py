@@ -1,8 +1,6 @@
 """Finds the absent members and devices that new access rules may name, so that their rules apply when they return.
 Also makes stand-ins for the machines of invited people, for previews."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import IPv6Network
 

@@ -6,8 +6,6 @@ location, which tells equal subnets apart. `targets.py` derives one node's packe
 As a source, a guest matches only her own name, address or prefix, and her tags.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

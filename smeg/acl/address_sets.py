@@ -1,7 +1,5 @@
 """Formats the address sets of an nftables table incrementally, since one member changes little in a large set."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ prefixes in her reach, where `mesh:NAME` stands for that mesh's prefix. Everybod
 listed, so that a guest who is not known yet is refused. Every member has this filter before it becomes a bridge.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from msgspec import Struct

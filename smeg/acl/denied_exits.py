@@ -1,7 +1,5 @@
 """Says which exit nodes the access rules deny to a member, so that it does not choose one that would refuse it."""
 
-from __future__ import annotations
-
 from smeg.acl.effective_rules import effective_rules
 from smeg.acl.entities import INTERNET_ENTITY, member_entity
 from smeg.acl.exit_access import allowed_exits, keys_of

@@ -4,8 +4,6 @@ An entity is a member, a device or a network. Sets of entities are bitmaps, as i
 that `non-guests` in a rule excludes (`guests.py`).
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache, partial, reduce

@@ -1,7 +1,5 @@
 """Appends a rule to the text of an access rules file. The rest stays, with its comments."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Sequence

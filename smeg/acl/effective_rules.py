@@ -4,8 +4,6 @@ A mesh without an ACL is *open* until it has or awaits a guest. Then it has the 
 else keeps all access. Tables stay lists of allowed sources: a list of denied guests would admit one who is not known.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import IPv6Network
 

@@ -4,8 +4,6 @@ A shared IPv4 subnet has a *site*, the label of its location. Two sites may use 
 also has a *mapped* prefix (1:1 NAT). `MeshFacts.numbers.kept` has the host part of each member's IPv4 address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from enum import Enum
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network

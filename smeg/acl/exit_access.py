@@ -4,8 +4,6 @@ A *forwarder* sends the traffic of others to an exit node: it is a chained exit 
 masquerades, so the next exit node sees only the forwarder, which therefore has to apply that exit node's rules.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 

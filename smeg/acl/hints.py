@@ -1,8 +1,6 @@
 """Suggests corrections for invalid names and characters in an access rules file. Users follow a hint without much
 thought, so none may allow more than the author meant. `services.py` has the hints for ports."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Enforces a mesh's access rules (ACL) in memory, for the fake interfaces of dry runs."""
 
-from __future__ import annotations
-
 from smeg.acl.crossings import Crossings
 from smeg.acl.entities import Network
 from smeg.acl.services import Service

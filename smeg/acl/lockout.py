@@ -1,7 +1,5 @@
 """Checks whether new access rules would block an open TCP connection to this node, such as the admin's ssh session."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import IPv6Address, ip_address, ip_network
 

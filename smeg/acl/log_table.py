@@ -12,8 +12,6 @@ stays listed. An attempt has failed if its row in `tried` is the newer one. Ages
 | `tried_lost4` | the sources that have lost a row to their budget, or to a full set |
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from itertools import product
 

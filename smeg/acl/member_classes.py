@@ -8,8 +8,6 @@ member changes nothing. That does not hold for a filter that lists every address
 An entity is a member, a device or a network, and its `via` are the members that route to it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 

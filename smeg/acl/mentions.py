@@ -1,7 +1,5 @@
 """Finds where the text of access rules spells a name: to take a person out of them, or to sign a service's name."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ the same name, and a name that has become ambiguous stays with the node for whic
 a name that nobody has any more, after that node was renamed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
 

@@ -1,7 +1,5 @@
 """Indexes values by IP prefix, for exact, supernet and subnet lookups. Access rules may name thousands of addresses."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable
 from ipaddress import IPv4Network, IPv6Network

@@ -15,8 +15,6 @@ While the mesh has guests, `bridging` checks the connections into other meshes (
 A verdict map cannot replace the tree: its lookups miss during a table replacement, which resets allowed connections.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from math import ceil
 

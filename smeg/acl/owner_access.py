@@ -1,7 +1,5 @@
 """Describes in words what each person's machines may reach, by the access rules and by her reach as a guest."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 from typing import NamedTuple

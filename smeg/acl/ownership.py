@@ -9,8 +9,6 @@ no member shares (`Kind.OUTSIDE`). `with_named_networks` creates the last two. A
 *site* is its location. It is *shadowed* if the mesh routes its *real* prefix, the unmapped one, to another site.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from ipaddress import IPv4Network

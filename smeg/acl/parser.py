@@ -11,8 +11,6 @@ Members parse the signed text with this code, too, so a text that any release ha
 that were added later go into `signing_errors`, which only prevent signing.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """Parses the destinations that `--reach` takes, such as `nas:ssh` or `tag:web:80,443`."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import NamedTuple
 

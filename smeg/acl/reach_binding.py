@@ -1,7 +1,5 @@
 """Turns the destinations that an admin has typed into the items of a reach, by binding their names as rules do."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 

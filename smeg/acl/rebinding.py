@@ -1,7 +1,5 @@
 """Finds the names in signed access rules that are bound to a key which is gone, as after a machine was rebuilt."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from smeg.acl.entities import Entity, as_network

@@ -8,8 +8,6 @@ a test's two *sides*, its source and its destination, may stand for many entitie
 - With `reach: yes`, the source covers the same guests as in a rule. With `reach: no`, it covers all that it can mean.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from msgspec import Struct

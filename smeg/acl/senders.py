@@ -5,8 +5,6 @@ wherever the peer or one of these devices is allowed. Only the peer can tell the
 and its own, before the NAT. Sets of entities (members, devices, subnets) are bitmaps, as in `access.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from functools import cache, partial
 

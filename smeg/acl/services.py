@@ -1,7 +1,5 @@
 """Parses, formats and combines the protocols and ports of access rules: `https`, `8000-8100`, `53/udp` or `icmp`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from difflib import get_close_matches

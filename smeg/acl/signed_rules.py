@@ -9,8 +9,6 @@ encodes the value of the signed setting, and `rules_of` decodes it on every memb
 A member ignores each rule that it does not understand. That fails closed, because rules only allow.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches

@@ -7,8 +7,6 @@ filters. The IPv4 packets of a *masqueraded* device get the source address of it
 overlap, an address is *owned* by the entity to which this node routes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import cache
 

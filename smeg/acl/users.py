@@ -4,8 +4,6 @@ Signing binds the name to the owner's id, so nobody gains access by taking that 
 binding, by which the text is translated back.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

@@ -11,8 +11,6 @@ A *site* is the location of a shared subnet. If two sites have the same prefix, 
 With `both_ways`, a subnet's hosts may open connections. `Kind.OUTSIDE` is a network that no member shares.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import cached_property, partial
 from ipaddress import IPv6Network

@@ -2,8 +2,6 @@
 based on. A *trial* is a version that lapses unless an admin confirms it. A daemon may re-sign a
 change under a higher number: `change.number` is the original number, and `setting.version` the one that users see."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from smeg.errors import LocalError

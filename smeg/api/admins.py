@@ -1,7 +1,5 @@
 """Implements the REST operations that grant and revoke a member's permissions and tags."""
 
-from __future__ import annotations
-
 from typing import cast
 
 from fastapi import APIRouter

@@ -1,7 +1,5 @@
 """Builds the FastAPI application: the REST API (v1 is that of the predecessor, smegd), OpenAPI, and the web UI."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, NotRequired, TypedDict
 

@@ -1,7 +1,5 @@
 """Implements the REST operations that make this host a bridge between its meshes, and end that."""
 
-from __future__ import annotations
-
 from typing import TypedDict
 
 from fastapi import APIRouter

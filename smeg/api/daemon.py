@@ -1,7 +1,5 @@
 """Sends commands to the daemon's control socket, one connection each, and maps its error codes to HTTP statuses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ A device may get a second file, which connects to a spare peer. `export --static
 calls a device a static client, and makes a single file, without the mesh's DNS names.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, NotRequired, TypedDict
 
 from fastapi import APIRouter

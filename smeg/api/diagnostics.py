@@ -3,8 +3,6 @@
 "The predecessor" in the OpenAPI text is smegd, the program that smegmesh replaces.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, NotRequired, TypedDict
 
 import anyio

@@ -4,8 +4,6 @@ Each stream polls the daemon twice a second, and survives a restart of the daemo
 `RUN` identifies the daemon process. So a client that reconnects with `Last-Event-ID` misses no events.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from functools import partial
 from threading import BoundedSemaphore

@@ -1,7 +1,5 @@
 """Implements the REST operations that choose an exit node for this host, and advertise this host as one."""
 
-from __future__ import annotations
-
 from typing import NotRequired, TypedDict
 
 from fastapi import APIRouter

@@ -1,7 +1,5 @@
 """Implements the REST operation that renders the topology of the meshes as a graph."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from fastapi import APIRouter, Query, Response

@@ -7,8 +7,6 @@ carry a bearer token (RFC 6750), which no browser adds by itself. CORS is not en
 The token is the API token, or the session token of a browser that has signed in with a link (`mesh_access.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import re

@@ -1,7 +1,5 @@
 """Implements the REST operations that validate a guest's reach, and that show rules for a mesh or a person."""
 
-from __future__ import annotations
-
 from typing import Annotated, NotRequired, TypedDict
 
 from fastapi import APIRouter

@@ -4,8 +4,6 @@ A request opts in with the header `Idempotency-Key`, as in draft-ietf-httpapi-id
 hold a secret, so it stays in memory, and only the same request with the same token gets it again.
 """
 
-from __future__ import annotations
-
 import hashlib
 import threading
 import time

@@ -1,7 +1,5 @@
 """Implements the REST operations that create and list join tokens, and create join codes."""
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 from typing import NotRequired, TypedDict

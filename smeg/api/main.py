@@ -1,7 +1,5 @@
 """Starts `smeg-api`: parses its options, loads the API token, and runs the HTTP server."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -1,7 +1,5 @@
 """Implements the REST operations that query and export the member list, ask a member, and evict a person."""
 
-from __future__ import annotations
-
 from typing import Annotated, NotRequired, TypedDict
 
 from fastapi import APIRouter

@@ -7,8 +7,6 @@ link, and the daemon must confirm that this address still belongs to a member or
 All of this runs in the server's event loop, so no thread locks are needed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -4,8 +4,6 @@ Each socket is bound to its mesh's interface (`SO_BINDTODEVICE`), so a packet fr
 spoofing a mesh source address.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Callable, Mapping

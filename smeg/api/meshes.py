@@ -3,8 +3,6 @@
 A mesh's root key appoints its admins, each of which has an admin key.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, NotRequired, TypedDict
 
 from fastapi import APIRouter

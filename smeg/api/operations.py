@@ -1,7 +1,5 @@
 """Generates FastAPI routes from type hints: for each command with `http`, and for each function with `@operation`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from inspect import Parameter, Signature, getdoc, signature

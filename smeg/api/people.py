@@ -1,7 +1,5 @@
 """Implements the REST operations that list people, extend a person's access, and change her reach."""
 
-from __future__ import annotations
-
 from typing import Annotated, NotRequired
 
 from fastapi import APIRouter

@@ -1,7 +1,5 @@
 """Implements the REST operation that announces a DNS-SD service of this node."""
 
-from __future__ import annotations
-
 from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon

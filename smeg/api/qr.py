@@ -1,7 +1,5 @@
 """Draws QR codes for the web UI."""
 
-from __future__ import annotations
-
 import io
 from typing import Annotated, NotRequired, TypedDict
 

@@ -3,8 +3,6 @@
 A short expression can exhaust the host's memory: each `[@,@][]` doubles a list, and can be repeated a hundred times.
 """
 
-from __future__ import annotations
-
 import resource
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 The OpenAPI document lists these string forms as alternative patterns.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

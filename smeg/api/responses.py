@@ -1,7 +1,5 @@
 """Builds JSON responses, and turns exceptions and invalid requests into `{"error": {"code", "message", "hint"}}`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Implements the REST operations that edit, check, apply and query a mesh's access rules (ACL)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from fastapi import APIRouter, Request

@@ -1,8 +1,6 @@
 """Converts the `TypedDict`s of requests and responses into pydantic models, from which FastAPI validates requests and
 generates the OpenAPI document. The docstring of a field becomes its description."""
 
-from __future__ import annotations
-
 import ast
 import sys
 from collections.abc import Collection

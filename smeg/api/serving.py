@@ -1,7 +1,5 @@
 """Runs uvicorn with connection limits and idle timeouts, on a main socket and on sockets added at runtime."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections import Counter

@@ -1,7 +1,5 @@
 """Implements the REST operations that manage shared subnets (subnet routers) and the members' IPv4 addresses."""
 
-from __future__ import annotations
-
 from typing import Annotated, NotRequired, TypedDict
 
 from fastapi import APIRouter

@@ -8,8 +8,6 @@ file is overwritten in place. If that fails too, the revocation holds in memory 
 read-only at startup may have missed a revocation, so its sign-ins are not accepted.
 """
 
-from __future__ import annotations
-
 import errno
 import hmac
 import os

@@ -1,7 +1,5 @@
 """Reads the API's bearer token from a private file, which is created on the first start."""
 
-from __future__ import annotations
-
 import os
 import re
 import secrets

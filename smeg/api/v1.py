@@ -4,8 +4,6 @@ Responses and errors keep their old form, but joining now needs a token, which i
 model names are released: `OldCreating` and `OldJoining` are requests, and `OldMade` and `OldJoined` their responses.
 """
 
-from __future__ import annotations
-
 import secrets
 import time
 from typing import Annotated, Any

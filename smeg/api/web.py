@@ -1,7 +1,5 @@
 """Implements the REST operations that create one-time login links, and manage the browser sessions (sign-ins)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Parses the options that say when access ends: `--lasts`, and `--expires` of a device."""
 
-from __future__ import annotations
-
 import re
 import time
 from calendar import monthrange

@@ -1,7 +1,5 @@
 """Warns before a mesh gets a guest, because members without nftables then give up their tunnels."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from smeg.cli.program import report

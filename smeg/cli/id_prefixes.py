@@ -3,8 +3,6 @@
 Ids are random, so a mistyped or incomplete name can match the id of any member.
 """
 
-from __future__ import annotations
-
 import sys
 
 from smeg.cli.output import confirm, name_and_id

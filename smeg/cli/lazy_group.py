@@ -1,7 +1,5 @@
 """Provides a click group that imports a command's module only when the command is run, to keep startup fast."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from importlib import import_module
 from typing import ClassVar, NamedTuple

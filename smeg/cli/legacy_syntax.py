@@ -4,8 +4,6 @@ smegd took options where smeg-cli takes positional arguments: `query-mesh -m MES
 `query-mesh MESH QUERY`. An option without an equivalent gives an error with advice. No help text lists these forms.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 import click

@@ -4,8 +4,6 @@ Each command is a click function. Most send a request from `smeg/commands/` with
 response with `CliSettings.show`. Mesh and node names are sent as typed, and the daemon resolves them.
 """
 
-from __future__ import annotations
-
 import click
 
 from smeg import __version__

@@ -1,7 +1,5 @@
 """Implements `smeg-cli manual`, which builds the man page from click's help texts, or prints a page of the docs."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import sys

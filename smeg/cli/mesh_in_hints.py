@@ -3,8 +3,6 @@
 Messages mark commands with backticks, and write a command's arguments before its options. Other text is never changed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from functools import cache

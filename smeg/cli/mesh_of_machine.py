@@ -3,8 +3,6 @@
 Members choose their own names. So commands that admit or ban a machine, or that change the admins, never use this.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 

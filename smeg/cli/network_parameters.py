@@ -3,8 +3,6 @@
 Their parsers are slow to import, so they are not in `parameters.py`, which every command loads.
 """
 
-from __future__ import annotations
-
 import click
 
 from smeg.config import values

@@ -4,8 +4,6 @@ Such a daemon lacks commands, and fields in its answers. Its version is asked on
 works, such as `status` or `service restart`, is neither refused nor slowed.
 """
 
-from __future__ import annotations
-
 from smeg import __version__
 from smeg.cli.settings import CliSettings
 from smeg.commands.node import STATUS

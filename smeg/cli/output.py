@@ -7,8 +7,6 @@ Text from other nodes, such as their names, is printed with control characters e
 escape sequences into the terminals of others.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import sys

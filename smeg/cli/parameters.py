@@ -4,8 +4,6 @@ Some types are plain functions, which click accepts: each takes the typed text, 
 An omitted MESH argument defaults to this node's only mesh; `only_mesh` finds it, or explains why there is none.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ No command exits with a traceback. Errors go to standard error as text and, with
 object. Join tokens are redacted from messages, in case one was passed as an argument by mistake.
 """
 
-from __future__ import annotations
-
 import atexit
 import gc
 import io

@@ -1,7 +1,5 @@
 """Declares `--reach` of `smeg-cli invite` and `device add`, and reports its effect."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 import click

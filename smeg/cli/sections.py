@@ -1,7 +1,5 @@
 """Provides a click group whose help lists the commands under headings, and which suggests commands for a typo."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Holds the global options of smeg-cli, and applies them when it sends a request or prints a result."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Messages mark commands with backticks, and other text is never changed. A comman
 here, or if the message already writes it with `sudo`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 

@@ -3,8 +3,6 @@
 The equivalent is never run, because the input can be ambiguous: `logout` may mean disconnecting or leaving the mesh.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 SUGGESTIONS: Mapping[str, str] = {

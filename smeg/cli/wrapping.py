@@ -5,8 +5,6 @@ they can be copied. A command is text in backticks, an indented line, or the res
 `sudo`, `chmod` or `chown` (also after a colon).
 """
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress

@@ -4,8 +4,6 @@ The list is a file beside the configuration. An unprivileged daemon cannot write
 then repeats the request. Root takes neither the path nor the domain from the daemon, which it does not trust.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Says what the kill switch does to the alerts of a webhook, for `notify add` and `exit use`."""
 
-from __future__ import annotations
-
 from smeg.commands.alerts import WebhookRow
 
 

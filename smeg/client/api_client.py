@@ -1,7 +1,5 @@
 """Sends authenticated requests to `smeg-api` on loopback, for `smeg-cli web`."""
 
-from __future__ import annotations
-
 import os
 import sys
 from dataclasses import dataclass

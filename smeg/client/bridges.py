@@ -1,7 +1,5 @@
 """Switches this node's bridge on or off, for `smeg-cli bridge` and the REST API."""
 
-from __future__ import annotations
-
 from smeg.client.polling import poll_for
 from smeg.commands.bridges import BRIDGE, BRIDGES, BridgeList, BridgeRequest
 from smeg.commands.declaration import Ask

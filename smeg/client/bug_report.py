@@ -1,7 +1,5 @@
 """Collects the text of a bug report. A section that cannot be collected is replaced by its error."""
 
-from __future__ import annotations
-
 import json
 import platform
 import re

@@ -1,7 +1,5 @@
 """Finds, loads and checks the configuration file. "The predecessor" is smegd, whose files are translated."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Mapping

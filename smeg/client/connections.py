@@ -3,8 +3,6 @@
 A member that records nothing is an error, and never an empty list.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import TypedDict
 

@@ -1,7 +1,5 @@
 """Decides from repeated `converge` requests when the other members have received this node's changes."""
 
-from __future__ import annotations
-
 from smeg.commands.meshes import Convergence
 
 CONVERGE_INTERVAL_SECONDS = 0.25

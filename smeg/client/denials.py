@@ -1,7 +1,5 @@
 """Says when the access rules (ACL) block a path that `why` has traced, or a device's internet, and how to allow it."""
 
-from __future__ import annotations
-
 from smeg.client.granting import hint_with_admins
 from smeg.client.polling import poll_for
 from smeg.commands.declaration import Ask

@@ -1,7 +1,5 @@
 """Lists what the other members lose if this node goes away: a relay, devices, subnets, services or an exit node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from smeg.commands.members import MemberList, MemberRow

@@ -1,7 +1,5 @@
 """Chooses the name of a device's config file. wg-quick and the apps use it as the tunnel name, which is restricted."""
 
-from __future__ import annotations
-
 import re
 from hashlib import blake2s
 from unicodedata import normalize

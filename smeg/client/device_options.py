@@ -1,7 +1,5 @@
 """Validates the options for a device's WireGuard config file: `--networks`, `--endpoint`, `--dns` and `--mtu`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from ipaddress import ip_network

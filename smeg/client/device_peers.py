@@ -1,7 +1,5 @@
 """Finds the peer of a new or existing device. On an admin, that may be another machine."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple, cast

@@ -1,7 +1,5 @@
 """Decides the endpoint, AllowedIPs, DNS servers and MTU of a device's WireGuard config files, before it is added."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from functools import cached_property
 from ipaddress import ip_network

@@ -1,7 +1,5 @@
 """Builds the warnings and notes for a device's new WireGuard config file: where it will not work, and what to do."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Iterator
 

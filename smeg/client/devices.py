@@ -4,8 +4,6 @@ A device connects to the peer that added it, and can have a second file for a sp
 Error codes call a device "static".
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from collections import Counter

@@ -3,8 +3,6 @@
 An exit node can itself use an exit node. Routing never installs such a loop, but one node would lose internet access.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 

@@ -3,8 +3,6 @@
 In the daemon's responses, `withheld` lists the exit nodes that do not advertise their default route for now.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from smeg.client.exit_loops import check_no_loop

@@ -1,7 +1,5 @@
 """Adds a device for `export --static`: a plain WireGuard client without DNS names or its own IPv4 address."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress

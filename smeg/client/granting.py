@@ -1,7 +1,5 @@
 """Grants a node a missing permission if this node is an admin, and otherwise builds hints on how to ask an admin."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 The reach comes last, so a command that fails leaves no wider reach. Nobody waits for it: a late one only denies.
 """
 
-from __future__ import annotations
-
 from smeg.commands.declaration import Ask
 from smeg.commands.devices import GUEST_ROUTES, LIST_DEVICES, DeviceOptions, GuestRoutes
 from smeg.commands.invitations import CHECK_NEWCOMER, CheckedNewcomer, NewcomerOptions

@@ -6,8 +6,6 @@ whose join token was used more often than allowed) are left out.
 Ansible evaluates templates in inventory variables, so free text from members is never put into them.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection

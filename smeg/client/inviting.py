@@ -1,7 +1,5 @@
 """Creates join tokens, and serves short codes: one-time passwords with which a new node fetches a token."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -4,8 +4,6 @@ An admin signs the mesh's IPv4 network (`range` in the JSON). Any other node can
 use IPv4, and that request applies to all of its meshes.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from smeg.client.granting import hint_with_admins

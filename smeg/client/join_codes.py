@@ -3,8 +3,6 @@ publicly reachable peer serves.
 
 For a long code, the peer holds a *box*: an invitation token, encrypted with the words of the code."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Prepares the request to join a mesh, from a token or from a short code (a one-time password for fetching a token)."""
 
-from __future__ import annotations
-
 from smeg.client.codes.code_client import fetch_token
 from smeg.client.codes.long_code_client import redeem_long_code
 from smeg.client.codes.short_codes import Code, LongCode

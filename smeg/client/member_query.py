@@ -1,7 +1,5 @@
 """Evaluates a JMESPath expression over the members of a mesh. Source: the JMESPath specification, jmespath.org."""
 
-from __future__ import annotations
-
 import re
 import warnings
 from collections.abc import Callable, Mapping

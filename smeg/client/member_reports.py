@@ -3,8 +3,6 @@
 A member can send any string. So each one is only looked up, in this machine's catalogue or list of members.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import TypedDict
 

@@ -1,7 +1,5 @@
 """Detects whether this process is in the daemon's network namespace, and so sees the same interfaces and routes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from smeg.commands.meshes import MeshRow

@@ -1,7 +1,5 @@
 """Creates a mesh, and gives it an IPv4 network."""
 
-from __future__ import annotations
-
 from smeg.client.ipv4 import NO_IPV4, sign_ipv4_network
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import NEW_MESH, JoinedMesh

@@ -3,8 +3,6 @@
 The CLI resolves it. The daemon never does, because a lookup may block, and read-only users could abuse it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Reaches addresses in the meshes: through the kernel, or through the daemon if that uses userspace networking."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import suppress
 

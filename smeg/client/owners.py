@@ -1,7 +1,5 @@
 """Finds and ends all access of one person: her members, devices, tokens, admin roles and reach."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple, TypedDict
 

@@ -1,7 +1,5 @@
 """Lists the people who own machines or tokens, and extends a person's access or changes her reach."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter, defaultdict
 from collections.abc import Sequence

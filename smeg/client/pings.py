@@ -1,7 +1,5 @@
 """Pings several members at once, or one traced destination, and explains if the access rules (ACL) block it."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Waits, or repeats a check, until a deadline."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

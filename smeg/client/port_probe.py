@@ -3,8 +3,6 @@
 The CLI connects with its user's privileges. The daemon never connects, because read-only users could abuse that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Literal, TypedDict

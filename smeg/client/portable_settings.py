@@ -1,7 +1,5 @@
 """Adapts the settings in a backup to another host, whose users, files and addresses are not those of the first."""
 
-from __future__ import annotations
-
 import grp
 import os
 import pwd

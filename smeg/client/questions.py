@@ -1,7 +1,5 @@
 """Asks members read-only questions through this node's daemon, which needs an admin key for all but itself."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from typing import NamedTuple

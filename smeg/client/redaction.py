@@ -1,7 +1,5 @@
 """Redacts join tokens from error messages, in case a user has passed one as the wrong argument."""
 
-from __future__ import annotations
-
 import re
 
 from smeg.errors import Problem

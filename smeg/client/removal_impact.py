@@ -1,7 +1,5 @@
 """Asks the daemon what a mesh would lose if a member left or were evicted, such as its last admin or its root key."""
 
-from __future__ import annotations
-
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import REMOVAL_LOSSES, LossesRequest
 from smeg.commands.values import ProblemRow

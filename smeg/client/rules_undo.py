@@ -3,8 +3,6 @@
 Outside a trial, the daemon only remembers their text. They are signed again, as a new version.
 """
 
-from __future__ import annotations
-
 from smeg.commands.declaration import Ask
 from smeg.commands.rules import (
     PREVIOUS_RULES,

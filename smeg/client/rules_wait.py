@@ -1,7 +1,5 @@
 """Waits until this host enforces new access rules (ACL), or until the tables of all online members leave guests out."""
 
-from __future__ import annotations
-
 import time
 
 from smeg.client.polling import poll_for

@@ -3,8 +3,6 @@
 Sign-ins and refresh tokens are left out: a backup would bring back those that were ended since.
 """
 
-from __future__ import annotations
-
 import grp
 import os
 from collections.abc import Iterator

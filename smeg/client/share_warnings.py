@@ -4,8 +4,6 @@ A site is the name that tells equal IPv4 subnets at different locations apart. T
 site that shared it first. Subnet routers of one site are redundant, and so are all those of one IPv6 subnet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from ipaddress import ip_network
 

@@ -1,7 +1,5 @@
 """Makes this host a subnet router (`smeg-cli share`), after checking for conflicts and getting the permission."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Talks to a sign-on service (`smeg/sso/`) over HTTPS, for `smeg-cli up URL`."""
 
-from __future__ import annotations
-
 import secrets
 import ssl
 from contextlib import closing, suppress

@@ -1,7 +1,5 @@
 """Finds out whether another machine has the name of a node that has just joined."""
 
-from __future__ import annotations
-
 from smeg.client.polling import poll_for
 from smeg.commands.declaration import Ask
 from smeg.commands.node import STATUS

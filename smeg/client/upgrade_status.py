@@ -5,8 +5,6 @@ detect more, and the machine that runs `upgrade` may not know its checks. So the
 separately.
 """
 
-from __future__ import annotations
-
 from smeg.commands.node import Status
 from smeg.commands.values import ProblemRow
 from smeg.edges.system.installation import own_folder, version_before_upgrade

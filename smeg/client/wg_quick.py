@@ -3,8 +3,6 @@
 Control characters are replaced in the names that members chose, so that these cannot inject settings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from msgspec import Struct

@@ -3,8 +3,6 @@
 smeg-cli does not import this module: to start quickly, it loads only the declarations that it needs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Types are checked at every depth, but `Constraints` only where the argument itse
 must validate lengths, formats and nested numbers, such as the port in the argument `service` of `set-service`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Annotated, Any, Literal, NamedTuple, NotRequired, cast, get_args, get_origin, get_type_hints

@@ -1,7 +1,5 @@
 """Defines `Command`, the typed declaration of one RPC on the daemon's control socket."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Literal, NamedTuple, Protocol
 

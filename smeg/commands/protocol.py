@@ -5,8 +5,6 @@ or `{"version": 1, "ok": false, "error": {"code", "message", "hint"}}`. Other fi
 arguments are in `smeg/commands/`. A request may contain a secret token, so errors and logs never quote it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

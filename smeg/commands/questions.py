@@ -3,8 +3,6 @@
 An answer has no free text: only codes, ids, addresses and numbers of the asking admin's mesh.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Literal
 

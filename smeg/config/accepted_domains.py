@@ -4,8 +4,6 @@ An accepted domain, such as `office.lan`, lies outside the meshes' own DNS zones
 define DNS records in it. Throughout, `meshes` maps the ids of this node's meshes to their names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from smeg.config.configuration import Config

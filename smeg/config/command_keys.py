@@ -4,8 +4,6 @@ An entry of `share`, `services` or `notify` is a short string, or a mapping with
 in `values.py`, the validators raise `ValueError`. The caller prepends the key, and appends what was expected.
 """
 
-from __future__ import annotations
-
 import re
 from ipaddress import IPv4Network, IPv6Network, ip_interface
 from typing import NamedTuple, cast

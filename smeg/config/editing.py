@@ -1,7 +1,5 @@
 """Sets keys in the text of a configuration file, and keeps the rest of its comments and layout."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 Such a file may contain a private key, so no message quotes it.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

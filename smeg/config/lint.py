@@ -1,7 +1,5 @@
 """Finds settings in a configuration file that are valid, but may not do what the user expects."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from difflib import get_close_matches
 from ipaddress import ip_address

@@ -3,8 +3,6 @@
 A key that cannot apply here is written as a comment. If the host has no file, it gets the saved text, with its layout.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 from urllib.parse import quote

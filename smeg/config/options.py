@@ -1,7 +1,5 @@
 """Validates the options of an entry that is written as a mapping, such as `after` in `notify`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from smeg.util.notation import short_repr

@@ -4,8 +4,6 @@ Later versions of smegd nest some keys in `baseConfiguration`; these are transla
 reported. The only exception raised is `LocalError`, for text that is not a YAML mapping.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Parses the URL of an HTTP proxy. No message or text of this module contains its password."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Parses configuration text according to the key table in `keys.py`, and collects every error with its line number."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """Compares a configuration file that was read again with the configuration of the running daemon."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import fields
 

@@ -1,7 +1,5 @@
 """Refuses the settings that contradict userspace networking, or that need it."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Parses the values of the keys `publish`, `localForward` and `socksUsers`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from smeg.config.values import integer, normalised_text, parse_host_and_port

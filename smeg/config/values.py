@@ -5,8 +5,6 @@ A validator (`Check`) gets the text that the user wrote: None for `key:` without
 key and the expected type, so "is 'x'" can be a complete message.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import suppress

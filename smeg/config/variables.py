@@ -4,8 +4,6 @@ Each key has a variable: `SMEG_GOSSIP_PORT` for `gossipPort`. Its value is the t
 it needs no quotes. An empty variable counts as not set, because Compose and templates write a missing value that way.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from difflib import get_close_matches

@@ -3,8 +3,6 @@
 The text is made from `KEYS` and a `Config`, so that it always agrees with the reader.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import MISSING, fields
 from pathlib import PurePath

@@ -4,8 +4,6 @@ PyYAML reports only where it gave up. These heuristics find the line that the us
 One mistake is repaired before parsing instead, because an editor does not show it: unusual whitespace in pasted text.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Parses YAML text into nodes with line numbers, and describes syntax errors in terms that users understand."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import suppress

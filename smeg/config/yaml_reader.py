@@ -4,8 +4,6 @@ Subclasses define the keys. Every scalar is read as a string, ignoring the impli
 is sixty, and `no` may be a name. Each value's validator (`check`) converts the string.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from yaml.nodes import MappingNode, Node, ScalarNode

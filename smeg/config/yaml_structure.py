@@ -3,8 +3,6 @@
 PyYAML often gives up some lines after such a mistake. Each function returns the index of the line to change, from 0.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple

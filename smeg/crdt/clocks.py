@@ -5,8 +5,6 @@ certificates and tokens expire by the uncorrected clock. Settings (`setting_time
 (`gc_driver.py`) use the corrected time.
 """
 
-from __future__ import annotations
-
 from math import inf
 from statistics import median_high, median_low
 

@@ -1,7 +1,5 @@
 """Remembers former members, so that a command that names one can say what became of it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, KeysView, Mapping
 
 from smeg.commands.values import MIN_ID_PREFIX

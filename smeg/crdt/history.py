@@ -8,8 +8,6 @@ A node is admitted by an admin, or by a peer that *countersigns* its certificate
 is the time at which it was signed. The mesh's *root key* signs the certificates of the admins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import partial
 

@@ -4,8 +4,6 @@ They come from each peer's log (`device_log.py`). A device's details outlast tha
 that it lacks. The peer alone signs both, so an entry that names an admin also names the peer as its source.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from smeg.crdt.document_store import DocumentStore

@@ -1,7 +1,5 @@
 """Defines an entry of the audit log, which `history.py` derives."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from hashlib import blake2b
 

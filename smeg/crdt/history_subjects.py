@@ -1,7 +1,5 @@
 """Names the machine, device or invitation that each entry of the audit log is about, and its owner at that time."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Builds an `INTRODUCTION`, in which a node sends its digest, certificates and record to a member."""
 
-from __future__ import annotations
-
 from itertools import accumulate
 
 from smeg.crdt.range_digest import DIGEST_BYTES

@@ -5,8 +5,6 @@ access for good. A node that has left returns with a backup, and its devices ret
 certificate outlasts its memberships, so its machine is listed until the role is removed.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property

@@ -4,8 +4,6 @@ A node has the invitations that it has issued, and all that were used. Of anothe
 settings with its tags and its restriction. These suffice to cancel it. An unused token without either is unknown.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 from msgspec import Struct

@@ -8,8 +8,6 @@ listed because it was offline, has no name, so a newcomer gets the name at once.
 An offline node may return, so the newcomer lists it, too, and the name never resolves to two machines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Container, Mapping
 
 from smeg.documents.keys import NodeKey

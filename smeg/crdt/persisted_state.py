@@ -1,7 +1,5 @@
 """Finds this node's certificates, newest record, annexes and leave among the stored documents of a mesh."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from msgspec import Struct

@@ -10,8 +10,6 @@ So one wrong clock, or one malicious member, can neither keep nor remove another
 `wall` and `expires` are in seconds since 1970.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from heapq import nlargest

@@ -8,8 +8,6 @@ The tree is immutable. A changed tree shares all unchanged subtrees, so thousand
 memory than one. The shape of the tree follows from its keys alone.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from hashlib import blake2b

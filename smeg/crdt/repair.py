@@ -16,8 +16,6 @@ A node sends the root range's digest or description only if it is *intact*, whic
 A joining node gets all documents at once instead (`full_state`), in the same bundles.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from functools import partial
 

@@ -9,8 +9,6 @@ An admin signs an `ExpiredTokens`: "of my tokens that expired before this time, 
 No local clock is involved, so all replicas drop the same documents, and setting a clock back revives no token.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from smeg.documents.records import PREFIX_BYTES

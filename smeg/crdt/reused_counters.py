@@ -3,8 +3,6 @@
 The usual cause is a duplicate identity: two daemons with the same key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec import Struct

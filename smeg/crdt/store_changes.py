@@ -1,7 +1,5 @@
 """Describes the effects of offering documents to a `DocumentStore`, which decide what is saved and gossiped."""
 
-from __future__ import annotations
-
 from msgspec import Struct, field
 
 from smeg.crdt.reused_counters import ReusedCounter

@@ -1,7 +1,5 @@
 """Decides to which member an alias resolves if several members claim it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Mapping
 
 from smeg.documents.keys import NodeKey

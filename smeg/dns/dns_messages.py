@@ -1,7 +1,5 @@
 """Parses DNS queries, and builds empty responses and probes, for the DNS servers and forwarders (RFC 1035, 6891)."""
 
-from __future__ import annotations
-
 import dns.exception
 import dns.flags
 import dns.message

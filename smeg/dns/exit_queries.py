@@ -10,8 +10,6 @@
 | any other | The answer of the host's resolvers. SERVFAIL with `NO_RESOLVER` if none of them responds. |
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from ipaddress import IPv4Network, IPv6Network, ip_address
 

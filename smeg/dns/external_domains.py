@@ -4,8 +4,6 @@ A name belongs to a mesh if the host's owner has accepted its domain for that me
 for it. The host name of a member's endpoint never does, because the tunnel to that member depends on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from smeg import messages as m

@@ -12,8 +12,6 @@ A label resolves to a device only if it resolves to no member. Before aliases an
 or any device of a permanent peer excludes the temporary claimants (`MeshNames.contenders`), even while it is offline.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import cache
 from ipaddress import IPv6Address

@@ -5,8 +5,6 @@ and has a mapped subnet (1:1 NAT), through which the host is reachable even if i
 IPv6 addresses come first in every tuple. IPv4 addresses are *shown* (served) only if all members are to have one.
 """
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 from smeg import messages as m

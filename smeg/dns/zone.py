@@ -26,8 +26,6 @@ Each result names the *apex* of its zone. `_find_in_mesh` and its helpers, such 
 (`smeg`) there only as a placeholder. `_find_by_name` and `_find_external` then replace it with the real apex.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network

@@ -1,7 +1,5 @@
 """Tracks the state of the DNS zone: its meshes, their names and networks. The subclass in `zone.py` answers queries."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 

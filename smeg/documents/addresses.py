@@ -5,8 +5,6 @@ bits come from a hash of the mesh id, and their last 64 bits from a hash of the 
 `docs/internals/protocol.md` has test vectors.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b32decode
 from collections.abc import Callable

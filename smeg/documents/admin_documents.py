@@ -8,8 +8,6 @@ All admin documents have the wire format of an eviction (`Kind.REMOVE`), mostly 
 *subject*, and stores one document about it for each admin.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from smeg.documents import remove_keys

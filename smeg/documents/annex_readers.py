@@ -8,8 +8,6 @@ example to `tests/helpers/odd_annexes.py`, from which the tests derive malformed
 document needs no reader, because it is validated like all documents.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 

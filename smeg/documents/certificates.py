@@ -5,8 +5,6 @@ An *invite* is the certificate behind a join token, and a *seed* is a secret Ed2
 A new field goes into the certificate's class, the function that signs it, and `read_certificate`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from ipaddress import IPv6Network

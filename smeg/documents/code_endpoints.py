@@ -6,8 +6,6 @@ are assumed to be at the same host, and shifted by the router as far as the code
 (51820). That guess is right only if the member uses the default WireGuard port.
 """
 
-from __future__ import annotations
-
 from smeg.documents.endpoints import Endpoint
 from smeg.wire.ports import DEFAULT_WIREGUARD_PORT
 

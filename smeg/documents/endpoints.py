@@ -1,7 +1,5 @@
 """Parses and classifies endpoints: `192.0.2.1:51800`, `[2001:db8::1]:51800`, `host.example:51800`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

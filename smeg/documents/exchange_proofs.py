@@ -5,8 +5,6 @@ this it converts the key to the corresponding point of the Edwards curve with an
 identity of the node, so it cannot be used for another node.
 """
 
-from __future__ import annotations
-
 from hashlib import blake2b
 
 from nacl.bindings import (

@@ -4,8 +4,6 @@
 small order and malleated signatures. `check_ed25519` also checks public keys when a document is parsed.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from base64 import b32encode, standard_b64decode, standard_b64encode, urlsafe_b64decode, urlsafe_b64encode

@@ -1,7 +1,5 @@
 """Extracts a join token from pasted text, where it may be wrapped, indented, quoted in a mail or JSON, or in prose."""
 
-from __future__ import annotations
-
 import re
 from base64 import urlsafe_b64decode
 from itertools import accumulate

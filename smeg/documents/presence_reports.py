@@ -3,8 +3,6 @@
 With them, a mesh without an admin knows which members still exist (`smeg.crdt.presence`).
 """
 
-from __future__ import annotations
-
 import struct
 
 from msgspec import Struct, field

@@ -5,8 +5,6 @@ A profile is validated both when it is created and when it is read. It is part o
 A description may contain zero-width "shaping" characters: joiners, bidirectional marks and emoji tag letters.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ A `…_key` function returns a document's key in the map, and takes the signing 
 function returns the key that a document names in place of an evicted node, from which `per_admin_key` derives its key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import lru_cache
 from hashlib import blake2b

@@ -21,8 +21,6 @@ A new type needs a class here, a case in `_typed_by_subject`, a key in `remove_k
 Replicas then store it without further changes, and the other actors find it in `MeshFacts.settings.documents`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum
 from typing import Any

@@ -5,8 +5,6 @@ it is a mesh-wide setting (`smeg/model/settings/restrictions.py`), which all mem
 holder. It does not cover the role, because all members have to agree on who is a peer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from ipaddress import IPv6Network
 from typing import Annotated

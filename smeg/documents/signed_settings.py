@@ -5,8 +5,6 @@ the previous version stays complete. An empty value means unset. `smeg.model.set
 Like every admin document, each part has the wire format of an eviction (`Kind.REMOVE`).
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ domain separator for the kind, and the body. Documents are stored and forwarded 
 unknown fields survive. Whether the signer is authorised is not checked here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

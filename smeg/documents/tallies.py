@@ -9,8 +9,6 @@ node, directly or through ephemeral peers. So the number of counts stays small w
 and the counts still add up after a partition. Two counts for one sponsor merge by taking the maximum.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping

@@ -4,8 +4,6 @@ Members do not store the certificate (*invitation*) of an unused token. So the d
 its ACL tags, carry this summary. `smeg/crdt/retired_tokens.py` evaluates it.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import NamedTuple
 

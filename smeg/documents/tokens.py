@@ -6,8 +6,6 @@ key. So a token is a secret. `docs/internals/formats.md` has test vectors. The p
 the token has expired or was used up.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import urlsafe_b64decode
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ In a daemon the cache is small, and serves documents that arrive from several ne
 share one large cache, so each document is parsed and verified once.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 from smeg.documents.annexes import Annex, read_annex

@@ -5,8 +5,6 @@ trial, to record a verdict on clocks, and whenever the winner does not have the 
 `smeg.model.settings.merged_state` uses the context to pick the winner.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from operator import itemgetter
 from typing import Any

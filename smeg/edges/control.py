@@ -3,8 +3,6 @@
 The machine is *down* from `smeg-cli down` until `smeg-cli up`. Errors then say so, because root's daemon cannot run.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import socket

@@ -1,7 +1,5 @@
 """Reads the host's network and DNS settings that go into the WireGuard config file of a device, such as a phone."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import IPv4Address
 from pathlib import Path

@@ -2,8 +2,6 @@
 lifted nor added, and traffic goes through no other exit node than before. It also looks up the users that
 may bypass the exit node."""
 
-from __future__ import annotations
-
 import os
 import pwd
 from collections.abc import Collection

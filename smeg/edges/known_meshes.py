@@ -1,7 +1,5 @@
 """Asks the running daemon for its meshes, so that a configuration that names meshes can be validated."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from smeg.commands.meshes import LIST_MESHES

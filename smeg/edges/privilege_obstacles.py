@@ -1,7 +1,5 @@
 """Finds the reasons why privilege separation would be unsafe or impossible with a configuration."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

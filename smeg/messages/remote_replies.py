@@ -1,7 +1,5 @@
 """Builds the message that answers a device command or a question of an admin on another machine."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from smeg import messages as m

@@ -8,8 +8,6 @@ An *annex* is a labelled document in which a member publishes further data. A *l
 that lists it. A *tenure* ranks permanent machines above temporary ones in a conflict (`precedence.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network

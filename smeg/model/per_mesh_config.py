@@ -1,7 +1,5 @@
 """Looks up a mesh in the per-mesh sections of the configuration, by id, name or id prefix."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 

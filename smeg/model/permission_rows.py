@@ -1,7 +1,5 @@
 """Describes the permissions of a certificate in the responses to commands."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from ipaddress import IPv6Network
 

@@ -1,7 +1,5 @@
 """Describes the memory and CPU time that a process uses, for the metrics."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 

@@ -4,8 +4,6 @@ A certificate neither gives nor withholds this permission. 1.9.0 copied it into 
 among the mesh's mapped subnets. Those copies stay for members with 1.9.0, and mean nothing here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Network, IPv6Network
 

@@ -4,8 +4,6 @@ A connection authenticates one CURVE (ZeroMQ transport) key, and that key alone 
 connection serves all meshes, so membership is checked per mesh. A non-member may only ask to join, or answer a dial.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from heapq import nsmallest
 

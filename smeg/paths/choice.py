@@ -17,8 +17,6 @@ given, the observed one decides. A TCP tunnel has a local port (`tcp`), which is
 Relays forward encrypted packets (`hops.relayed`), or without `NET_RAW` decrypt and route them (`hops.via`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum, auto
 

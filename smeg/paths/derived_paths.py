@@ -9,8 +9,6 @@ The resulting `Hops` has this node's WireGuard peers (`neighbours`), the far end
 to each member (`to`), and the relay of each tunnel that needs one (`relayed`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 

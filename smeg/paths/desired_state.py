@@ -12,8 +12,6 @@ this node's own packets may give the same prefix to two peers. Then the route fo
 The daemon computes the same result incrementally, with `planned_peers.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from hashlib import sha256
 from ipaddress import IPV6LENGTH, IPv4Network, IPv6Interface, IPv6Network

@@ -10,8 +10,6 @@ must not move a tunnel. So while a reply is overdue, the other end is pinged thr
 the suspicion. All timeouts here are for a fast link: on a slow link, an RTT allowance (margin) is added.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterable, Mapping
 from math import inf
 

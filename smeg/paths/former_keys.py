@@ -4,8 +4,6 @@ Such a member has a second interface with its former key and address (`former_in
 is one more WireGuard peer. So no packet has to be forwarded from one interface to the other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping
 
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix

@@ -1,7 +1,5 @@
 """Describes one node's next hop to each other member of its mesh."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 

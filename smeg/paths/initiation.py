@@ -7,8 +7,6 @@ session, and the packets in flight are dropped.
 The protocol is Noise_IKpsk2, as in section 5.4 of the WireGuard paper (https://www.wireguard.com/papers/wireguard.pdf).
 """
 
-from __future__ import annotations
-
 import hmac
 import struct
 from hashlib import blake2s

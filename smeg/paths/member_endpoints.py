@@ -10,8 +10,6 @@ endpoint inside the mesh itself is never chosen. Nor is an unpublished one that 
 may itself run over the mesh (`actors/host/loops.py` handles VPNs in the kernel).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from math import inf
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Chooses a client's relay by latency. A hash decides among equally near peers, so that one site stays balanced."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from hashlib import blake2b

@@ -1,7 +1,5 @@
 """Finds the subnets without a router, whose packets must not fall back to an exit node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv6Network
 

@@ -3,8 +3,6 @@
 Failed attempts increase a backoff. They say nothing about a path from or to another address, so callers then reset it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from smeg import messages as m

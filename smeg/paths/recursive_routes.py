@@ -7,8 +7,6 @@ a link of this host, whose own routes are then used first.
 The main table gets only the overlay prefixes of other meshes, and only if no member has an underlay address in them.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from functools import lru_cache

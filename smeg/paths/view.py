@@ -3,8 +3,6 @@
 A member's *default path* follows from the member list. Two ends may negotiate another, in an *agreement*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from ipaddress import IPv6Network

@@ -1,7 +1,5 @@
 """Inserts the names of the admins into hints."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

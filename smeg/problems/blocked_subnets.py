@@ -1,7 +1,5 @@
 """Defines a `Problem` that lists the affected subnets in machine-readable form."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from smeg.errors import Problem

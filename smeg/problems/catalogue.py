@@ -1,7 +1,5 @@
 """Collects all kinds of problems, and ranks current problems for `status` so that root causes come first."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from smeg.errors import Problem

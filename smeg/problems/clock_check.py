@@ -1,7 +1,5 @@
 """Checks whether this host's wall clock is plausible, and formats clock skew and advice for correcting it."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from smeg.errors import LocalError

@@ -1,8 +1,6 @@
 """Declares the `status` problems of the daemon's state folder, configuration, ports and actors. Each has a code, a
 severity, a meaning and a default hint. Keyword arguments are alternative hints, which callers select by name."""
 
-from __future__ import annotations
-
 from smeg.errors import LocalError
 from smeg.problems.kind import ProblemKind, Scope, Severity
 

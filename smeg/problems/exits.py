@@ -2,8 +2,6 @@
 default hint. `explains` lists the consequences of a problem, which `status` hides while it lasts. Other keyword
 arguments are alternative hints, which the reporting code selects by name."""
 
-from __future__ import annotations
-
 from smeg.problems.kind import ProblemKind, Scope, Severity
 
 NO_ANSWER = "exit-no-answer"  # The error code of a failed test of the exit node. `status` does not show it.

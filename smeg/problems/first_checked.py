@@ -2,8 +2,6 @@
 version for an existing fault. `docs/reference/problems.md` says what each code means.
 """
 
-from __future__ import annotations
-
 from smeg.problems.catalogue import KINDS
 
 OWN_FAILURES = """

@@ -2,8 +2,6 @@
 meaning and a default hint. `explains` lists the consequences of a problem, which `status` hides while it lasts. Other
 keyword arguments are alternative hints, which the reporting code selects by name."""
 
-from __future__ import annotations
-
 from smeg.problems import exits, tunnels
 from smeg.problems.kind import ProblemKind, Scope, Severity
 from smeg.problems.nftables import nft_problem_kind

@@ -1,8 +1,6 @@
 """Declares the `status` problems of a WireGuard interface. Each has a code, a severity, a meaning and a default hint.
 Keyword arguments are alternative hints, which the reporting code selects by name."""
 
-from __future__ import annotations
-
 from smeg.errors import Problem
 from smeg.problems.kind import ProblemKind, Scope, Severity
 

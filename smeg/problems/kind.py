@@ -1,7 +1,5 @@
 """Defines `ProblemKind`, which declares a problem code with its severity, scope and remedies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """Maps a failure of `nft` to a remedy. All problems that `nft` can cause share these remedies."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Scope, Severity

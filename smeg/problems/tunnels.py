@@ -4,8 +4,6 @@
 alternative remedies, selected by name. Calls that unpack a dict pass `explains=()` explicitly, for the type checker.
 """
 
-from __future__ import annotations
-
 from smeg.problems import names
 from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Scope, Severity
 

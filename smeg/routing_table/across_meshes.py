@@ -1,7 +1,5 @@
 """Computes the parts of the routing state that depend on several of this node's meshes at once."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Mapping
 

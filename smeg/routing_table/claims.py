@@ -14,8 +14,6 @@ is the claimant to which the other members route. The first row that applies dec
 | another competitor is the holder, as it is until this node's age is published | yields after `YIELD_TIMEOUT` |
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Mapping
 
 from msgspec import Struct

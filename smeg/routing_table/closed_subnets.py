@@ -4,8 +4,6 @@ She gets no route to such a *closed* subnet. It would only take addresses from h
 public site, or her own intranet. A guest that forwards for others keeps all routes, because they have their own access.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec import Struct

@@ -5,8 +5,6 @@ not even one that is expired, *quarantined* (joined with an overused token) or *
 Two nodes that take it at once both yield (`claims.py`), and retry in key order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from ipaddress import IPv4Address
 

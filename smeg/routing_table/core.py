@@ -21,8 +21,6 @@ take the route that an ordinary member of that mesh would take. Hence there is o
 *own table* for each address, which knows only that mesh and this node's own advertisements in it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from ipaddress import IPv6Network

@@ -8,8 +8,6 @@
 If there is no other exit node, this node keeps using the faulty one, and reports a problem.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from smeg.documents.keys import NodeKey

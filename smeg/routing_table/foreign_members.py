@@ -4,8 +4,6 @@ The certificates chain up to the mesh's root key, whose hash is the mesh's id, s
 no revocation: this node does not learn of evictions there, and trusts a certificate until it expires.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from weakref import WeakValueDictionary

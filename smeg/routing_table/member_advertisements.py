@@ -6,8 +6,6 @@ a member whose advertisements keep changing, and its previous ones count meanwhi
 simulator's nodes share verified advertisements, which saves most of their memory and time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from ipaddress import IPv6Network
 from typing import NamedTuple

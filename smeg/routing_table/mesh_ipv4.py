@@ -14,8 +14,6 @@ Unless an admin has enabled IPv4 for all, a member has an address only while it 
 shares a subnet or asks for IPv4, or a device has an IPv4 address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Container, Mapping
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 from typing import NamedTuple

@@ -5,8 +5,6 @@ mesh (`actors/host/offline_subnets.py`). An offer ends with `unshare`, or with t
 author. IPv4 subnets are IPv4-mapped here.
 """
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 
 from msgspec import Struct

@@ -11,8 +11,6 @@ does not, because the kernel still has the previous daemon's setup. An offer tha
 if a later report omits it: a withdrawal would reset its users' connections.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 

@@ -3,8 +3,6 @@
 They are stored only in its annexes, so a restarted or restored node reads them back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from ipaddress import IPv4Network
 

@@ -20,8 +20,6 @@ A route's hops begin at the prefix, so the last is the next hop. A bridge's hop 
 Signatures, and the permissions in certificates, are checked before an advertisement gets here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from ipaddress import IPv6Network
 from itertools import pairwise

@@ -5,8 +5,6 @@ passes is shared like a subnet of one address. While a check has no verdict, the
 waits, and one that was offered before a restart or with other ports stands.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from ipaddress import IPv4Address, IPv6Network
 

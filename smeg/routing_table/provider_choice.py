@@ -4,8 +4,6 @@ It chooses only among the best providers, by the ranking of subnet routers (`bes
 decides among those. The node's devices and containers use the same provider, so together they count as one user.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Mapping, Sequence
 from ipaddress import IPv4Network, IPv6Network
 from typing import NamedTuple

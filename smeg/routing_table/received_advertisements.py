@@ -12,8 +12,6 @@ So those routes count only after the node has had time to withdraw them.
 Only nodes that advertise something are checked, so a change among thousands of members costs little.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Container, Iterator, Mapping
 from ipaddress import IPv6Network
 

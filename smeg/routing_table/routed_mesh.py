@@ -4,8 +4,6 @@ An offer is *forbidden* where the export filter or this node's certificate (its 
 *withheld* while it does not work. `DEFAULT_ROUTE` stands for the exit node service, and a `Share` is an IPv4 subnet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from ipaddress import IPv4Network, IPv6Network
 

@@ -5,8 +5,6 @@ forwards. But a host that shuts down announces a restart, too, and cannot be pro
 from when its tunnel stops responding. That lasts until its daemon is back, because an idle tunnel gives no evidence.
 """
 
-from __future__ import annotations
-
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 

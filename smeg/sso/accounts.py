@@ -8,8 +8,6 @@
 | Any other | unchanged | only removed |
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Handles the service's few pages, and the request of `smeg-cli up URL`."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable

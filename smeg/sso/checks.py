@@ -1,7 +1,5 @@
 """Checks all people regularly, and writes the report that `smeg-sso status` shows."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

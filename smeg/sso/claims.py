@@ -1,7 +1,5 @@
 """Extracts what the policy needs from an ID token and from UserInfo, and derives a person's id and name."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from hashlib import sha256

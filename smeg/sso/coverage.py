@@ -1,7 +1,5 @@
 """Says for each signed-in person whether this service checks her, and reports those whom nobody checks."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping, Sequence
 from math import inf
 

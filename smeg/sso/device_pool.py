@@ -4,8 +4,6 @@ A device gets a tunnel to a *primary* peer and, if possible, a second one to a *
 further devices that it can take. The *usual* peers are the preferred ones, or all if none is preferred.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cached_property
 

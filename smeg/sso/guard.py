@@ -1,7 +1,5 @@
 """Checks each request before its handler runs, and turns errors into pages or JSON."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

@@ -4,8 +4,6 @@ Machines are found by their owner's tag, and addressed by their ids. Nothing her
 peer or the rights of an admin. All methods raise `SmegError`.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection, Iterable
 from functools import partial

@@ -1,7 +1,5 @@
 """Implements the commands of `smeg-sso`. They import the rest late, because its packages are optional."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Any

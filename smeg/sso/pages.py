@@ -1,7 +1,5 @@
 """Builds the service's pages as element trees, so that every name stays text. They need no scripts."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from io import BytesIO

@@ -1,7 +1,5 @@
 """Stores the people who have signed in, with their refresh tokens: one private file each, replaced atomically."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 from threading import RLock

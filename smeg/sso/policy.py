@@ -1,7 +1,5 @@
 """Reads the file that says who may join, with which tags, and for how long."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path

@@ -3,8 +3,6 @@
 All methods raise `LocalError`. Its code is `provider-failed`, unless the token endpoint has rejected a code or a token.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 import time

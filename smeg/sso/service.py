@@ -1,7 +1,5 @@
 """Assembles the service, and runs its HTTP server and its checks."""
 
-from __future__ import annotations
-
 import logging
 import socket
 import time

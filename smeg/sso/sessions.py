@@ -1,7 +1,5 @@
 """Keeps the pending sign-ins, the browsers' sessions and the one-time codes. They are only in memory."""
 
-from __future__ import annotations
-
 import re
 import secrets
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Stores what `smeg-sso setup` was given, and names the service's files."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Finds the entries of the allow list that can match nobody as they are written, and guesses what was meant."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Prints the people and the warnings of `smeg-sso status`, and collects its problems."""
 
-from __future__ import annotations
-
 import time
 
 import click

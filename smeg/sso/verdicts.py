@@ -18,8 +18,6 @@ The leases of doubted people are frozen too, but end within a day.
 Once half of the frozen people have passed with their old tokens, those who are still rejected are refused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import Enum, auto
 from typing import NamedTuple

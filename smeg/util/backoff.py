@@ -1,7 +1,5 @@
 """Computes exponential backoff between retries, with optional jitter."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from math import inf
 from random import Random

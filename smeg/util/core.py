@@ -4,8 +4,6 @@ The actor passes in messages, time and random numbers, so every run is reproduci
 A core usually inherits `settle` and `next_deadline` from `smeg.util.schedule.Scheduled`, which calls the core's `act`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Protocol
 

@@ -1,7 +1,5 @@
 """Computes the default paths of a node's folders and files, by the XDG Base Directory Specification 0.8."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Non-ASCII names are stored as IDNA 2008 A-labels (RFC 5891): `Zürich` is `xn--z
 Resolvers encode names in the same way, so `ping zürich.home.smeg` works.
 """
 
-from __future__ import annotations
-
 import re
 from codecs import lookup
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Parses and compares domain names. The canonical form is lower case without a trailing dot: `nas.office.lan`."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator
 
 from smeg.util.dns_labels import label, label_or_text

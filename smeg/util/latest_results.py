@@ -1,7 +1,5 @@
 """Keeps the latest results of incremental computations, for a series of immutable snapshots that share this object."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import cast
 

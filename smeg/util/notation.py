@@ -5,8 +5,6 @@ The parsers raise `ValueError`, which says what is wrong and, if possible, what 
 key, line or option.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise

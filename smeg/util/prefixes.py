@@ -1,7 +1,5 @@
 """Extends `ipaddress` with prefixes that are cheap to hash and sort, and with set operations on networks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Compares a version of smegmesh with that of this process."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 

@@ -4,8 +4,6 @@ Python's own `is_global` differs between versions. Sources: IANA's special-purpo
 (RFC 6890), and RFC 4291, section 2.4.
 """
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 
 _NOT_PUBLIC_4 = tuple(IPv4Network(text) for text in (

@@ -3,8 +3,6 @@
 The buckets neither block nor queue, and read no clock: the caller passes the time in monotonic seconds.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 

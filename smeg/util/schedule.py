@@ -4,8 +4,6 @@ Code checks each deadline where it acts on it, with `Schedule.is_due`. The `Sche
 is still ahead, and the runtime calls `act` again at that time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from math import inf
 

@@ -1,7 +1,5 @@
 """Decodes text that users have saved or pasted, and diagnoses wrong encodings and invisible characters."""
 
-from __future__ import annotations
-
 import re
 from json import detect_encoding
 from unicodedata import category, name

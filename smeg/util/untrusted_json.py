@@ -5,8 +5,6 @@ compares or copies such a value. So lists and objects below `MAX_DEPTH` levels b
 because unknown fields are ignored, and members of all releases have to accept the same documents.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

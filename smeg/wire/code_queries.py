@@ -3,8 +3,6 @@
 The answer is the number of boxes in one byte, and then each box with its length in two bytes. The client closes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from itertools import chain, zip_longest
 

@@ -1,7 +1,5 @@
 """Encodes and decodes the heartbeat that a node sends to the members that monitor it."""
 
-from __future__ import annotations
-
 import struct
 
 from msgspec import Struct

@@ -3,8 +3,6 @@
 `PayloadKind` documents the items of each kind. Malformed input raises `RemoteError`.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator
 from enum import Enum, unique

@@ -1,7 +1,5 @@
 """Lists the ports that a peer needs open, for firewall commands and for hints to users."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from smeg.util.notation import series

@@ -3,8 +3,6 @@
 The result travels as the body of a path message of the kind `TEST`: peers with 1.9.0 forward that, and drop new kinds.
 """
 
-from __future__ import annotations
-
 import zlib
 
 from nacl.exceptions import CryptoError

@@ -1,7 +1,5 @@
 """Defines the types and sizes of WireGuard's packets, and computes `mac1`, which tells whom a handshake is for."""
 
-from __future__ import annotations
-
 from hashlib import blake2s
 
 INITIATION, RESPONSE, COOKIE, DATA = (bytes((kind, 0, 0, 0)) for kind in (1, 2, 3, 4))

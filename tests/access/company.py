@@ -1,7 +1,5 @@
 """A simulated mesh whose hosts enforce an ACL, and run the real command line."""
 
-from __future__ import annotations
-
 import json
 from ipaddress import IPv6Address, IPv6Network
 from unittest.mock import patch

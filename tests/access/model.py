@@ -5,8 +5,6 @@ the peer that admitted it is removed. Such access is *in doubt*. It may end, but
 Times are in Unix seconds.
 """
 
-from __future__ import annotations
-
 from copy import copy
 from dataclasses import dataclass, field
 from math import inf

@@ -1,7 +1,5 @@
 """A small mesh for tests of rules: members with and without tags, a phone, a shared network, and the internet."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 
 from smeg.acl.entities import INTERNET_ENTITY, Entity, Kind

@@ -1,7 +1,5 @@
 """A mesh in which members share offices."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network
 
 from smeg.config.configuration import parse

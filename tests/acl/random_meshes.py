@@ -1,7 +1,5 @@
 """Random meshes with overlapping networks, random rules, and a model of the tables of all members."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Signed rules, and what they allow."""
 
-from __future__ import annotations
-
 import json
 
 from smeg.acl.entities import Entity

@@ -1,7 +1,5 @@
 """Rules in effect: the answers, the changes in words and the targets of a node agree with a simple model."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 from itertools import product
 

@@ -1,7 +1,5 @@
 """The answers of `rules status` and `why`, in a simulated mesh with a bridge to another one."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

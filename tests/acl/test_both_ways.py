@@ -1,7 +1,5 @@
 """The rules decide what the machines of a network reach that is shared both ways, by its addresses and by its range."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network
 
 import pytest

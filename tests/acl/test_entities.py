@@ -1,7 +1,5 @@
 """Two devices from `export --static` can hash to the same IPv4 address."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network
 
 from smeg.acl.entities import known_entities

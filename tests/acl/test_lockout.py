@@ -1,7 +1,5 @@
 """Whether new rules would end a connection to the member `web`."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 
 import pytest

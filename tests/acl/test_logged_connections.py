@@ -1,7 +1,5 @@
 """From a member's connection log to the rows that an admin sees, and to those that new rules would break."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network
 from typing import Any
 

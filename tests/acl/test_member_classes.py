@@ -1,7 +1,5 @@
 """A node enforces the same if one member represents all that the rules cannot tell apart."""
 
-from __future__ import annotations
-
 import json
 from ipaddress import ip_network
 

@@ -1,7 +1,5 @@
 """A wide network does not stand for the members, devices and sites in it: not in the tables, nor in the preview."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from ipaddress import ip_network

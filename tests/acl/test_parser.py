@@ -1,7 +1,5 @@
 """Rules as people write them: every mistake is reported with its line and, if possible, with what was meant."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from random import Random

@@ -1,7 +1,5 @@
 """After a change of tags, entities are right, and reuse what has not changed."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

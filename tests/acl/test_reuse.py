@@ -1,7 +1,5 @@
 """A question about a large mesh parses nothing again that an earlier one has parsed."""
 
-from __future__ import annotations
-
 from smeg.acl.effective_rules import signed_access
 from smeg.acl.entities import known_entities
 from smeg.acl.parser import read

@@ -1,7 +1,5 @@
 """The rules in the guide for users of Tailscale and Nebula allow what the policies beside them allow, and no more."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 from smeg.acl.effective_rules import EffectiveRules

@@ -1,7 +1,5 @@
 """`why`, the tests in a rules file, and the targets that the kernel gets give the same verdict on a packet."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import ip_network
 from itertools import product

@@ -1,7 +1,5 @@
 """Rules that hold only at certain exit nodes."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 
 import pytest

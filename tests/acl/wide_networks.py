@@ -1,7 +1,5 @@
 """A mesh in which `bo` shares networks that contain the mesh itself and the two sites of `cy`."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 
 from smeg.acl.entities import INTERNET_ENTITY, Entity, Kind

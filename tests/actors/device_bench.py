@@ -1,7 +1,5 @@
 """A WireGuard device actor in virtual time, with an interface in memory that records what is done to it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import cache
 from ipaddress import IPv6Address

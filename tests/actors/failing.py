@@ -1,7 +1,5 @@
 """Simulated hosts whose actors fail or freeze at a given moment, and what is left of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Keys and payloads for the tests of queues."""
 
-from __future__ import annotations
-
 from smeg import messages as m
 from smeg.wire.heartbeat import HeartbeatMessage
 from smeg.wire.payloads import PayloadKind, pack

@@ -1,7 +1,5 @@
 """No socket connects to a member that may not be a peer."""
 
-from __future__ import annotations
-
 import resource
 import socket
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The actor that answers the DNS queries of containers, asked at loopback."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import ExitStack

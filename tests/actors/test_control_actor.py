@@ -1,7 +1,5 @@
 """A mesh is shown as active only when its actors have reported, and queries wait for these reports."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import closing

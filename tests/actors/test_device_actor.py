@@ -5,8 +5,6 @@ Plans are counted by the calls of `apply`: every plan ends there, also one that 
 keepalive through `apply`, too. So tests that count plans only change peers that are on the interface already.
 """
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 from itertools import pairwise
 from types import SimpleNamespace

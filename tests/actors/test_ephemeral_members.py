@@ -1,7 +1,5 @@
 """Ephemeral members in the simulated world: they leave when they are stopped, and are hidden when they are dead."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The actor that answers the DNS queries of an exit's users, with loopback in the place of a mesh's interface."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """The Gossip actor passes on the messages of members, and only while their mesh runs on this node."""
 
-from __future__ import annotations
-
 import socket
 import time
 from contextlib import ExitStack, suppress

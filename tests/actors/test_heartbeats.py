@@ -1,7 +1,5 @@
 """Datagrams that come often wake the Gossip actor less often than they come."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import time

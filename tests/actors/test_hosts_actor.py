@@ -1,7 +1,5 @@
 """The regular check of the hosts file does no work while nothing changes, and still finds each change at once."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The program `smeg-node`."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`status` names a member for a fault that only the holder of its key can have caused, and for no other."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import ExitStack

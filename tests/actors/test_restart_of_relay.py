@@ -1,7 +1,5 @@
 """A client that is asked to restart the tunnel with its relay first pings a relay that delivers data."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg import messages as m

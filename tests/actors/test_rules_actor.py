@@ -1,7 +1,5 @@
 """The Rules actor: a new interface stays closed until its rules are known, and the table follows the devices."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 
 import pytest

@@ -1,7 +1,5 @@
 """The order in which the send queue hands out messages, what it drops, and when a `CatchUp` is answered."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from random import Random
 

@@ -1,7 +1,5 @@
 """The Store actor: which documents it leaves on disk, and when it retries a write."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.runtime.address import ActorKind

@@ -1,7 +1,5 @@
 """An actor that does not get on is found. A slow actor and a suspended machine raise no alarm."""
 
-from __future__ import annotations
-
 import threading
 from types import SimpleNamespace
 

@@ -1,8 +1,6 @@
 """The conclusions that a node draws when the connection of a watched member ends, with real processes and sockets on
 loopback."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

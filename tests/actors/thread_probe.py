@@ -1,7 +1,5 @@
 """An actor that reports what it gets, for tests of the runtime with threads."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable
 

@@ -1,7 +1,5 @@
 """An actor that records what it gets, for tests of the virtual runtime."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An observer and a peer that it watches, each with a real transport."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Simulated hosts that run the real Notify actor, and a webhook that records what it is sent."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path

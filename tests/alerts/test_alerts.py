@@ -1,7 +1,5 @@
 """Simulated senders report each outage and recovery of a member once."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

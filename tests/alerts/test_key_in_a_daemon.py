@@ -1,7 +1,5 @@
 """A real daemon follows the key `notify` at each reload, and shows the URL nowhere."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.real.hosts import World

@@ -1,7 +1,5 @@
 """An outage that has lasted is reported, whatever happens to the webhook or the sender meanwhile."""
 
-from __future__ import annotations
-
 import json
 import re
 

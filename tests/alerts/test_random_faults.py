@@ -1,7 +1,5 @@
 """Random crashes, partitions and webhook outages, with a judge that knows what has really happened."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from random import Random
 

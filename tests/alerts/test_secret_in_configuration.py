@@ -1,7 +1,5 @@
 """The URL in the key `notify` appears in no output."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.client import bug_report

@@ -1,7 +1,5 @@
 """A sender reports when a service address loses its last provider, and when it has one again."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

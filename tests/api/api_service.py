@@ -1,7 +1,5 @@
 """The API on a free port of loopback, in front of a real or a canned daemon, and the requests that tests send."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import logging

@@ -1,7 +1,5 @@
 """The answers of a daemon in meshes of any size, for tests of the programs that show them."""
 
-from __future__ import annotations
-
 from base64 import b32encode, b64encode
 from hashlib import blake2b
 from ipaddress import IPv6Address

@@ -1,7 +1,5 @@
 """Opens the web UI in a browser, and finds its parts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager

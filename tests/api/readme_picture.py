@@ -3,8 +3,6 @@
 The daemons and tunnels are real, and each machine is a network namespace. It needs Chromium and the font Inter.
 """
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 from tempfile import TemporaryDirectory

@@ -1,7 +1,5 @@
 """The API can do the same as the command line, with real daemons, and reports all errors in one format."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import shutil

@@ -1,7 +1,5 @@
 """docs/reference/api.md is right: its examples run."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

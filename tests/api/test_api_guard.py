@@ -1,8 +1,6 @@
 """The API refuses requests without the token and requests from pages of other sites. It limits their size, duration and
 rate."""
 
-from __future__ import annotations
-
 import grp
 import http.client
 import json

@@ -1,7 +1,5 @@
 """The token and the address of `smeg-api`, the limit on queries, and the requests that it sends to the daemon."""
 
-from __future__ import annotations
-
 import os
 import stat
 import subprocess

@@ -5,8 +5,6 @@ No answer may be a failure of the service, and each must match the description i
 never end, or whose effects would end the test, have tests of their own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

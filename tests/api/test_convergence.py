@@ -1,7 +1,5 @@
 """With `wait`, the API reports convergence only once it is stable."""
 
-from __future__ import annotations
-
 from itertools import count
 from pathlib import Path
 

@@ -2,8 +2,6 @@
 
 A command needs no entry here if an operation has its name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path

@@ -1,8 +1,6 @@
 """Requests as people and programs write them. Each one means the same as its clean form, or is refused with a message
 about the value that was sent."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from typing import Any

@@ -1,7 +1,5 @@
 """The web page in a real browser: it shows meshes of any size, and its actions change a real mesh."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

@@ -1,8 +1,6 @@
 """The page shows what members answer about paths, problems and users, and calls the rest unknown. The tests share one
 mesh with real tunnels, and build on each other."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from ipaddress import ip_network

@@ -1,7 +1,5 @@
 """The web UI reports only changes that have happened, makes each of them once, and cancels what the user cancels."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING

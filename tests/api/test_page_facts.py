@@ -1,7 +1,5 @@
 """The web page shows what real daemons say about members: who is unreachable, what they offer, and rules on trial."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING

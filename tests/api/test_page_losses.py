@@ -1,8 +1,6 @@
 """Before an exit node or a subnet is revoked or stopped, the page names those who would lose it, and they do. The
 tests share one mesh with real tunnels, and build on each other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """The picture on the web page stays whole while banners and members come and go."""
 
-from __future__ import annotations
-
 from fnmatch import fnmatch
 from itertools import combinations
 from pathlib import Path

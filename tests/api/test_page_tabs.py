@@ -1,7 +1,5 @@
 """The web page shows the list of machines first, gives each tab an address, and acts on several machines at once."""
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Iterator

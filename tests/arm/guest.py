@@ -1,7 +1,5 @@
 """An emulated ARM machine on the link of a test network. It boots its own kernel, and takes commands over ssh."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

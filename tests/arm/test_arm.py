@@ -4,8 +4,6 @@ The tests of an architecture build on each other. At first pi is the server of t
 other's packets. At the end it is a client itself.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Debian 13 and its kernel for arm64, and Debian 14 for armhf. The packages are configured in qemu-user."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -1,8 +1,6 @@
 """The ways in which a host is broken. Commands may use `$MEMBER`, the mesh address of `far`, and `$IPV4`, the first two
 numbers of the mesh's IPv4 network."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from tests.broken_hosts.office import FAR, PRINTER, PRINTER_6

@@ -1,7 +1,5 @@
 """Two members on a small internet: `far` shares an office and is an exit, and `laptop` uses both."""
 
-from __future__ import annotations
-
 from scenarios.real.hosts import World
 from tests.helpers.left_out import need
 from tests.helpers.nodes import PATIENCE, Node, start_mesh, wait_for_value

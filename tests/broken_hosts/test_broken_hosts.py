@@ -1,7 +1,5 @@
 """After each fault, `status` on the broken host names the cause first, and after the printed remedy the mesh works."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Compares counts with their limits in `limits.toml`, and explains a difference."""
 
-from __future__ import annotations
-
 import textwrap
 import tomllib
 from collections import Counter

@@ -1,7 +1,5 @@
 """How many of the project's modules each program imports. Each module costs time at the start, and then memory."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

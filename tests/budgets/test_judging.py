@@ -1,7 +1,5 @@
 """A count that leaves its budget fails with an explanation, and with lines that set a fitting limit."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """How much hosts send and do in the simulator: while nothing happens, for a join, and for a death."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 

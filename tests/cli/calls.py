@@ -1,7 +1,5 @@
 """Checks that a command line names a command and options that exist."""
 
-from __future__ import annotations
-
 import re
 
 import click

@@ -1,7 +1,5 @@
 """Ways to run `smeg-cli` against a daemon with prepared answers, and such answers."""
 
-from __future__ import annotations
-
 import os
 import pty
 import select

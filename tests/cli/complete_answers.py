@@ -1,7 +1,5 @@
 """Gives prepared answers all the fields that a daemon always sends, so that a test states only those that matter."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin, is_typeddict

@@ -1,7 +1,5 @@
 """A daemon with prepared answers, for the tests of the command line."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Checks that the commands in a message work as printed, also on a node in several meshes."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from typing import Any

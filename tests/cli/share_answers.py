@@ -1,7 +1,5 @@
 """The answers of a daemon to `share`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from smeg.errors import Problem

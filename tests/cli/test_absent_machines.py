@@ -1,7 +1,5 @@
 """Commands do not present an incomplete list of machines or devices as complete."""
 
-from __future__ import annotations
-
 from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 

@@ -1,8 +1,6 @@
 """The command line sends the daemon the request that was typed, shows the answer, and ends with an exit status that
 matches it."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

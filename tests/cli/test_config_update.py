@@ -1,7 +1,5 @@
 """Replacing the configuration file keeps its permissions, and explains a failure."""
 
-from __future__ import annotations
-
 import errno
 import os
 from pathlib import Path

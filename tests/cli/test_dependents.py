@@ -1,7 +1,5 @@
 """`down` names who depends on this machine, and nobody else."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.client.dependents import dependency_warnings

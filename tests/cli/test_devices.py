@@ -1,7 +1,5 @@
 """`smeg-cli device` with real daemons: the codes and files that it hands over, and when a device needs a new one."""
 
-from __future__ import annotations
-
 import os
 import pty
 import subprocess

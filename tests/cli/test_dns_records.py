@@ -1,7 +1,5 @@
 """The warnings of `smeg-cli name`, with a real daemon."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The output of `status`, `members`, `ip` and `exit list`, on a terminal and in a pipe."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

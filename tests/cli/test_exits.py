@@ -1,7 +1,5 @@
 """`smeg-cli exit` says "done" only when the exit works, pauses it, and refuses loops. The API does the same."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

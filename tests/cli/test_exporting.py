@@ -1,8 +1,6 @@
 """The interface as a file for wg-quick: in the format that `wg` reads, and with the private key only if that is asked
 for."""
 
-from __future__ import annotations
-
 import configparser
 import stat
 from base64 import standard_b64encode

@@ -1,7 +1,5 @@
 """A newcomer finds the right command: by the short help, by a word from another program, or by the manual."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

@@ -1,7 +1,5 @@
 """The messages about a first rule: the template, the preview, a lockout, and a ping that is denied."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

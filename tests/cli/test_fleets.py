@@ -1,7 +1,5 @@
 """The members as an inventory for Ansible, as targets for Prometheus, and with their versions and deaths."""
 
-from __future__ import annotations
-
 import stat
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The output of `smeg-cli history`. Which entries it has is tested with the rules of membership."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.crdt.history_entry import HistoryEvent

@@ -1,7 +1,5 @@
 """Shell completion and the manual page are generated from the commands, and the shells and `man` accept them."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Queries over the members, output formats, and the predecessor's names for commands and fields."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

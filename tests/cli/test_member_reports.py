@@ -1,7 +1,5 @@
 """`status --on`, `status --all` and `why --on` use this machine's words, and take no missing answer for health."""
 
-from __future__ import annotations
-
 import json
 
 import click

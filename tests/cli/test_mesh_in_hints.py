@@ -1,7 +1,5 @@
 """On a node in several meshes, printed commands name their mesh."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

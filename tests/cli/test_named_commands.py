@@ -1,8 +1,6 @@
 """Every command that a page, a message or a help text names exists, with the options that it is given there. So does
 every page of the manual."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

@@ -1,8 +1,6 @@
 """Commands that compare a typed name with the daemon's answers accept every spelling that the daemon accepts. `ping`
 accepts both kinds of addresses."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The commands that create or join a mesh print both addresses of the machine."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

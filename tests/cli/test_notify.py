@@ -1,7 +1,5 @@
 """`smeg-cli notify` and its REST operations say who is watched, and never repeat the webhook's URL."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

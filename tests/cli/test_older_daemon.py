@@ -1,7 +1,5 @@
 """A command that fails because the running daemon is from before an upgrade says so."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """MESH can be left out if the node is in only one mesh."""
 
-from __future__ import annotations
-
 import click
 import pytest
 from click.testing import Result

@@ -1,7 +1,5 @@
 """While an upgrade is not confirmed, `status` sets apart the problems that the former version did not look for."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`smeg-cli rotate-key` waits until an admin has signed the change."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """`smeg-cli rules` with a real daemon: two people who change the rules on one admin hear of each other."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from pathlib import Path

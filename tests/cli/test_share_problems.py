@@ -1,7 +1,5 @@
 """`share` reports only the problems of the subnet that it shares."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.client.sharing import mentions_subnet

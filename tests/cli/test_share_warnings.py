@@ -1,7 +1,5 @@
 """`share` warns if this looks like the wrong machine, and says whose packets it would take."""
 
-from __future__ import annotations
-
 import os
 import pty
 from ipaddress import ip_network

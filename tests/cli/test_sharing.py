@@ -1,7 +1,5 @@
 """`smeg-cli share` says what is missing before it changes anything, and "done" only if members reach the network."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """At a terminal, no command changes a member unasked that only a short prefix of its id has matched."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """`up` waits for a daemon in the background for as long as it is busy with its start."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from types import SimpleNamespace

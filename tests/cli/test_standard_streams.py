@@ -1,8 +1,6 @@
 """If its standard streams are closed or full, a program reports the error where it can, and never prints a
 traceback."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

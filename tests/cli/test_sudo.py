@@ -1,7 +1,5 @@
 """The commands in messages work when they are pasted, with `sudo` only if this user needs it."""
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 

@@ -1,7 +1,5 @@
 """`join-mesh` passes on the daemon's note that the name is taken."""
 
-from __future__ import annotations
-
 from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 

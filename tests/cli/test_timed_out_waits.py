@@ -1,7 +1,5 @@
 """A command whose wait times out says what it has not seen, and does not report success."""
 
-from __future__ import annotations
-
 from itertools import chain, repeat
 from typing import Any
 

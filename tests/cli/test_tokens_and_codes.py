@@ -1,7 +1,5 @@
 """Tokens and codes: how invitations are printed or written to files, and where `join-mesh` reads them from."""
 
-from __future__ import annotations
-
 import os
 import pty
 import select

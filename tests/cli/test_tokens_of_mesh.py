@@ -1,7 +1,5 @@
 """The table of a mesh's tokens that `list-tokens` prints."""
 
-from __future__ import annotations
-
 from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 

@@ -1,7 +1,5 @@
 """Device commands say what a restore or a full disk has left open."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """How answers are shown: tables in pipes and on terminals, remarks, and text that must not control the terminal."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

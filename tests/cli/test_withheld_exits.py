@@ -1,7 +1,5 @@
 """`smeg-cli exit use` says why an exit has withdrawn."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.client.exits import check_not_withheld

@@ -1,7 +1,5 @@
 """On a terminal, messages wrap between words, and commands stay ready to paste."""
 
-from __future__ import annotations
-
 import random
 
 import click

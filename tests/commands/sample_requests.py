@@ -1,7 +1,5 @@
 """Valid requests for the commands of the daemon."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import contextmanager

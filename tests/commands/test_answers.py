@@ -1,7 +1,5 @@
 """A real daemon answers every command as it is declared, and a command that changes something can be run again."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

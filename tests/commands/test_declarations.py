@@ -1,7 +1,5 @@
 """Rules that hold for the declaration of every command, and the check of arguments that follows from it."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Whatever the arguments of a command are, the daemon answers, and none of its actors fails."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`smeg-cli rename` and `PUT /name`, with real daemons."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

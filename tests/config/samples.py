@@ -1,7 +1,5 @@
 """A configuration with all keys, and values that are wrong."""
 
-from __future__ import annotations
-
 ALL = """
 stateDir: /srv/state
 runtimeDir: /srv/run

@@ -1,7 +1,5 @@
 """A configuration file is read as a whole, and all mistakes in it are reported at once, each with its line."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from pathlib import Path

@@ -1,8 +1,6 @@
 """A generated configuration file lists every key with its default. For a file of the predecessor, the tool says what
 each key has become."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

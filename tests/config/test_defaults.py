@@ -1,7 +1,5 @@
 """The configuration of a node that has no file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The list of `exit use --except` and `exitExcept`: what is accepted, and how long it stays."""
 
-from __future__ import annotations
-
 import pwd
 from ipaddress import ip_network
 

@@ -1,8 +1,6 @@
 """Configuration files as people, editors and other systems write them. Each one means the same as its clean form, or
 the mistake is reported with its line and with what to write instead."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.config.configuration import parse

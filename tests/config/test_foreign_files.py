@@ -1,7 +1,5 @@
 """A file of another VPN is named as such wherever it is given, and is never quoted."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

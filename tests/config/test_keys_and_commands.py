@@ -1,7 +1,5 @@
 """The keys `share`, `exitOffer` and `exitUse` do what their commands do, and the commands leave them alone."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

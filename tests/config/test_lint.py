@@ -1,8 +1,6 @@
 """Remarks on a configuration: which mesh its settings are for, and warnings about settings that are for no mesh, are
 overridden, or show metrics to everybody."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.config.configuration import parse

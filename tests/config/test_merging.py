@@ -1,7 +1,5 @@
 """The configuration from a backup is added to this host's, and whatever cannot apply here is commented out."""
 
-from __future__ import annotations
-
 import pwd
 import re
 

@@ -1,7 +1,5 @@
 """`smeg-cli up` writes a key for one mesh, and leaves the rest of the file as it is."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import pytest

@@ -1,7 +1,5 @@
 """The page for users of the predecessor names every key, command, option and API path that it had."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,8 +1,6 @@
 """Reloading the configuration: which keys take effect at once, which need a restart, and that a file with a mistake
 changes nothing."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Every key of the configuration can be given as an environment variable."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

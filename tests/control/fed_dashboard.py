@@ -1,7 +1,5 @@
 """A dashboard that a test feeds with the messages about paths."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The reports about routes that a node would give for a routing table."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from actors.control.reports.routes.forecast import forecast_routes

@@ -1,7 +1,5 @@
 """A laptop sleeps and wakes in the simulator, and no machine of its household says a word."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.helpers.established_mesh import EstablishedMesh

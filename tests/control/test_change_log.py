@@ -1,7 +1,5 @@
 """The audit log says what a command has changed."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.control.reports.events.change_log import change_fields

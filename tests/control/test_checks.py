@@ -1,7 +1,5 @@
 """The doctor reports the result of every check, and says for each problem what to do."""
 
-from __future__ import annotations
-
 import errno
 import re
 import shlex

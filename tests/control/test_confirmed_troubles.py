@@ -1,7 +1,5 @@
 """`status` reports the trouble of a tunnel only if no sleep, move or return explains the trouble."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.control.reports.paths.silent_tunnels import DIAGNOSED_SECONDS, UNDIAGNOSED_SECONDS

@@ -1,8 +1,6 @@
 """`converge` says whether the other members hold the same documents as this node: never too early, and always in the
 end. `ping` also shows the path to a member."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

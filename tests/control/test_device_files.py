@@ -1,7 +1,5 @@
 """The networks for a device's config file, and the reasons why a device needs a new one."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network, IPv6Network
 
 import pytest

@@ -1,7 +1,5 @@
 """Answers have a DNS name only if it leads to the machine on this host."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.control.reports.details import describe_host_or_record

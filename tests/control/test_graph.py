@@ -1,7 +1,5 @@
 """The meshes as a graph: each member appears once, bridges connect their meshes, and no name can break the syntax."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

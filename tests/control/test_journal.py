@@ -1,8 +1,6 @@
 """Events: everything that happens to a member is reported once, in order. Events have numbers, so a reader notices if
 it has missed some."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """`show`, `ip`, `ping` and `why` find members, devices and DNS records in the same way."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A member's report has the codes that are in scope for one mesh's admins, and nothing else."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg import messages as m

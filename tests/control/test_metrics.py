@@ -1,8 +1,6 @@
 """Metrics: Prometheus' own parser can read them, they show what happens, and the documentation and the dashboard use
 their names."""
 
-from __future__ import annotations
-
 import json
 import re
 import select

@@ -1,7 +1,5 @@
 """Notes: things worth knowing about a node on which nothing is wrong."""
 
-from __future__ import annotations
-
 from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.status.notes import duplicate_name_notes, general_notes
 from smeg import messages as m

@@ -1,7 +1,5 @@
 """An absent member gets a note only if other machines depend on the member."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network, IPv6Network
 
 import pytest

@@ -1,7 +1,5 @@
 """`members`, `why`, `status` and the metrics agree on the path to a member, whatever has happened to the tunnels."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,8 +1,6 @@
 """`plan` shows nothing to do while everything is applied. For a hypothetical change, it shows exactly the operations
 that the change would cause."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.control.reports.status_cache import StatusCache

@@ -1,7 +1,5 @@
 """`status` says what a host does while the kernel refuses the table for its rules, or that for relaying."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Any
 

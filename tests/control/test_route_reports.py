@@ -1,7 +1,5 @@
 """`routes` and `why` show every step to a destination, also across meshes, and the rule by which it was chosen."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import IPv4Network, IPv6Network
 

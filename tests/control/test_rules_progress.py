@@ -1,7 +1,5 @@
 """The answers that a command polls while it waits for new rules."""
 
-from __future__ import annotations
-
 from actors.control.reports.access.rules_progress import MAX_LISTED, guest_filters
 
 

@@ -1,7 +1,5 @@
 """`shares`, `why`, `status` and the metrics show the providers of a service address in a simulated mesh."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The answer to `members`: all members, or only those in the states that were asked for."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.control.reports.status_cache import STATES

@@ -1,7 +1,5 @@
 """A node knows the version of each member, and since when a dead one is dead."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.control.reports.members.rows import member_rows

@@ -1,7 +1,5 @@
 """Hints say which admin they mean."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.problems.admin_names import with_admin_names

@@ -4,8 +4,6 @@ The daemons are complete and run on the virtual runtime. Their interfaces are on
 changes, the packets that its host now forwards to another peer are followed: there must not be a loop at any moment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv6Address, IPv6Network

@@ -3,8 +3,6 @@
 `busy_user.py serve` runs on a web server, and `busy_user.py use ADDRESS...` on the host.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 import sys

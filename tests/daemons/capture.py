@@ -4,8 +4,6 @@ A line has the interface, `in` or `out`, the kind of the packet, source, destina
 hop limit. The kind is `request`, `reply`, or `exceeded` for an error that says that the hop limit of a packet ran out.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Captures the pings on several hosts, and finds loops."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Mapping

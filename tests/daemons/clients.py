@@ -1,7 +1,5 @@
 """Two clients, each behind a NAT of its own, and two peers: real daemons, real WireGuard, real address translation."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import permutations
 

@@ -3,8 +3,6 @@
 `closed_upload.py receive COUNT` runs on a web server, and `closed_upload.py send ADDRESS...` on the host.
 """
 
-from __future__ import annotations
-
 import socket
 import sys
 

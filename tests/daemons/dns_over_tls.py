@@ -1,8 +1,6 @@
 """Two programs for the hosts of a test: a public DNS server that also speaks TLS (RFC 7858), and a model of Android's
 stub resolver. `tests.daemons.public_dns` runs them."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import sys

@@ -1,7 +1,5 @@
 """A host that emulates the internet for devices and exits."""
 
-from __future__ import annotations
-
 import sys
 
 from scenarios.real.hosts import Host, World

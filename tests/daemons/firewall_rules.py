@@ -1,7 +1,5 @@
 """Rules of nftables that make a host forward or drop packets."""
 
-from __future__ import annotations
-
 FORWARD = """
 table ip nat {{
   chain in {{

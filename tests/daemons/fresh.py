@@ -1,7 +1,5 @@
 """Hosts as they are right after smegmesh was installed: without a configuration, a daemon or a mesh."""
 
-from __future__ import annotations
-
 from scenarios.real.hosts import Host, World
 from scenarios.real.private_folders import private_folders_script
 

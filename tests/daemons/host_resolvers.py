@@ -1,7 +1,5 @@
 """Gives a host DNS servers of its own."""
 
-from __future__ import annotations
-
 from scenarios.real.hosts import Host
 
 DNSMASQ = "dnsmasq --no-daemon --conf-file=/dev/null --user=root --pid-file= --no-resolv --no-hosts"

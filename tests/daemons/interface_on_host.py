@@ -6,8 +6,6 @@ itself and leaves the interface behind, or with `"end": true` checks the `adopte
 is a line with its exit status.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

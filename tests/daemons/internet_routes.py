@@ -1,7 +1,5 @@
 """Addresses beyond an exit, and whether and how a host reaches them."""
 
-from __future__ import annotations
-
 from scenarios.real.hosts import Host
 
 FAR, WEB, SITE = "2001:db8:7::7", "2001:db8:99::99", "2001:db8:7::/48"

@@ -1,7 +1,5 @@
 """Local networks beside the underlay, such as that of an office."""
 
-from __future__ import annotations
-
 from ipaddress import ip_interface
 
 from scenarios.real.hosts import Host, World

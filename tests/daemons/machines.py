@@ -3,8 +3,6 @@
 They already have the programs of this checkout, so commands that install or upgrade smegmesh do nothing here.
 """
 
-from __future__ import annotations
-
 import sys
 from subprocess import CompletedProcess
 from typing import Any

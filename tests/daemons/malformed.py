@@ -1,7 +1,5 @@
 """Sends a daemon malformed messages with the key of one of its members."""
 
-from __future__ import annotations
-
 import random
 import time
 from base64 import b64decode

@@ -1,7 +1,5 @@
 """Links with a smaller MTU than both ends assume. The switch drops larger packets, and sends no ICMP error."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from scenarios.real.hosts import Host, World

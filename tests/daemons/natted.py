@@ -1,7 +1,5 @@
 """Hosts behind a NAT of their own. If the kernel does not support NAT, the test is skipped."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.real import nat

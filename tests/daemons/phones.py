@@ -1,7 +1,5 @@
 """Phones: real `wg-quick` on a host behind a NAT, which is given nothing but the file that `device add` has made."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from scenarios.real.hosts import World

@@ -4,8 +4,6 @@ The kernel would send all answers through the interface that its routes prefer. 
 be on, so that the kernel itself does not answer.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 import sys

@@ -1,7 +1,5 @@
 """A stream of pings, for tests that count the packets that a change costs."""
 
-from __future__ import annotations
-
 import re
 import time
 from itertools import count

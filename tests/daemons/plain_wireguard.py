@@ -1,7 +1,5 @@
 """A VPN that was set up by hand: one server at the usual port, and clients, all with real `wg-quick`."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 from scenarios.real.hosts import Host

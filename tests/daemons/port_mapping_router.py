@@ -1,7 +1,5 @@
 """A home router that opens ports when the hosts behind it ask with PCP, NAT-PMP or UPnP."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """A public DNS server at a made-up address, and the two ways in which a phone resolves a name."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

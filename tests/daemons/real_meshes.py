@@ -1,7 +1,5 @@
 """Several meshes of real daemons on hosts with networks of their own. Hosts that are in several meshes connect them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Checks that a join which fails leaves nothing behind."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

@@ -1,7 +1,5 @@
 """Reads the annexes that a daemon has."""
 
-from __future__ import annotations
-
 from actors.membership.core import Membership
 from scenarios.simulated.simulation import Host
 from tests.daemons.simulated import core

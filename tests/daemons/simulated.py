@@ -1,7 +1,5 @@
 """Simulated meshes with short intervals, and ways to look into their hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from actors.membership.core import Membership

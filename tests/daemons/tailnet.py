@@ -5,8 +5,6 @@ It has no coordination server, DERP, NAT traversal or ACL, and does not use syst
 at `MAGIC_DNS` itself. Here the tailnet's last machine does, so queries take the same route into the interface.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from scenarios.real.hosts import Host, Process

@@ -1,8 +1,6 @@
 """The keys of an admin outlive its machine. With the exported root key another machine becomes an admin, and a backup
 that was made while the daemon ran restores a lost disk."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 

@@ -1,8 +1,6 @@
 """Two hosts get new addresses at the same moment, as with a new router at home. Neither knows where the other is now,
 so they need a new invitation to find each other."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import pytest

@@ -4,8 +4,6 @@ The hosts at home become clients by themselves. They still talk to each other di
 connection to the outside. A host becomes a peer if it is needed as one, or if its user says so.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import IPv4Address
 

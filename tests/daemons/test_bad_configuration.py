@@ -1,8 +1,6 @@
 """A daemon with a wrong configuration prints one error that names each mistake, exits with status 1, and changes
 nothing."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

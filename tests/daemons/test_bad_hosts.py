@@ -1,8 +1,6 @@
 """Hosts on which something is missing: rights, or a free port. Errors name the cause, and nothing half made is left
 behind."""
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 

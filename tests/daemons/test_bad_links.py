@@ -1,8 +1,6 @@
 """Three members with real WireGuard on links that drop packets: all UDP packets of a host, those between two hosts, or
 packets that are too large. They always find a way to reach each other, and go back to direct tunnels later."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,8 +1,6 @@
 """A working daemon refuses requests that it cannot carry out. Each gets one clear error, and changes nothing. So does a
 second daemon that wants the same state folder or port."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The promises of docs/guides/from-tailscale.md for running both overlays, beside an imitation of Tailscale."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """`smeg-cli bridge` on a real daemon without tunnels: what it chooses, keeps and says."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

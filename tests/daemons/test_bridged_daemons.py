@@ -1,8 +1,6 @@
 """Whole daemons in several meshes, in virtual time. All members get routes to the networks that bridges
 advertise, and lose them when they are withdrawn."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 
 import pytest

@@ -1,7 +1,5 @@
 """A relay forwards handshakes and data while its WireGuard device actor is blocked in a call."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 

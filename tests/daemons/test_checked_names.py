@@ -1,8 +1,6 @@
 """`name list` calls a name active only if `getent hosts` finds it, and otherwise `status` says why. A host that serves
 DNS to its network keeps the short names of members out of its hosts file."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """`smeg-cli up --ipv4-address`, with an admin of the previous release."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -3,8 +3,6 @@
 How soon a client is reached again is tested in virtual time, in `tests/paths/test_simulated_paths.py`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import partial

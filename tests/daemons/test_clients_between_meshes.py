@@ -1,7 +1,5 @@
 """Clients in two simulated meshes reach each other through two bridges side by side, also when one of these dies."""
 
-from __future__ import annotations
-
 from scenarios.runner.run_record import Run
 from scenarios.script.reading import parse
 from scenarios.searching.attempt import attempt

@@ -1,8 +1,6 @@
 """Simulated clients and their relays. `scenarios/library/peer-of-a-client-dies.yaml` shows what happens when a relay
 dies."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.wireguard_device.actor import WireGuardDeviceActor

@@ -1,7 +1,5 @@
 """Simulated nodes that restart, lose their databases or have wrong clocks, and what that costs the mesh."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

@@ -1,7 +1,5 @@
 """A daemon with `tokenFile` or `SMEG_TOKEN` makes itself a member, and says why as long as it is none."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

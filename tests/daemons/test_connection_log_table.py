@@ -1,7 +1,5 @@
 """How long the table of the connection log lives, with real daemons and tunnels."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -4,8 +4,6 @@ The server has a firewall, a strict `rp_filter`, and a DNS server of its own at 
 and is the DNS server of an office. Each DNS server answers every name with another address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Beside the routing rules and firewalls of other programs, the mesh works, or `status` names the cause."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager

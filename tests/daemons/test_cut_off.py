@@ -3,8 +3,6 @@
 A server with a public address and a laptop behind NAT are set up by `up`.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sys

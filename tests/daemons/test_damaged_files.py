@@ -1,7 +1,5 @@
 """Real daemons apply each policy for damaged state files, and recover without a restart once the cause is gone."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -5,8 +5,6 @@ must never go into the tunnel.
 tunnel to it, and sends all other traffic through this tunnel. `web` is a host outside the mesh and the link.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import sys

@@ -3,8 +3,6 @@
 Each link is used for some minutes, so `make test-kernel` gives these tests the quick clock.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections import Counter

@@ -1,8 +1,6 @@
 """A device from `device add` is itself over IPv4: at members, in a shared network, in names and in rules. Files from
 `export --static` get the translation that they need."""
 
-from __future__ import annotations
-
 import re
 import signal
 import sys

@@ -5,8 +5,6 @@ The host `internet` is the default router of all. It has a DNS server that logs 
 crowded: it has a DNS server of its own at the wildcard address, and a firewall that drops by default.
 """
 
-from __future__ import annotations
-
 import re
 import signal
 from dataclasses import dataclass

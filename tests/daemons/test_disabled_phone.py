@@ -3,8 +3,6 @@
 The address of the default public DNS server exists only inside the namespaces of this test.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The DNS server of a real daemon knows what other daemons publish. `test_names_on_hosts` asks it in every way."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """If a firewall keeps members out, `smeg-cli doctor` says so, and the commands that it suggests let them in."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

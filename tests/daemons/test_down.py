@@ -1,7 +1,5 @@
 """`smeg-cli down` and `up` on machines without systemd. tests/machines/test_down.py has boots and upgrades."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

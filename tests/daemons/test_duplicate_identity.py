@@ -1,7 +1,5 @@
 """A real daemon in a clone of a running machine pauses, returns, or becomes a new member."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

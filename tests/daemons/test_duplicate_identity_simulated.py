@@ -1,7 +1,5 @@
 """Of two daemons with the keys of one node, the copy or else the later one pauses for as long as the other answers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

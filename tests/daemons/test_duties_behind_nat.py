@@ -1,7 +1,5 @@
 """A host behind a router stays a peer while it has duties. It still finds out whether, and where, it can be dialled."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.real.hosts import Host, World

@@ -1,7 +1,5 @@
 """Real daemons that join with an ephemeral token in their `tokenFile`."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 

@@ -1,8 +1,6 @@
 """`smeg-cli exit` on hosts with real WireGuard. A router on the local network of the host that uses the exit counts the
 packets to the internet that leave the host by another way, while everything fails that can."""
 
-from __future__ import annotations
-
 import os
 import re
 import select

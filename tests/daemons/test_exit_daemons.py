@@ -3,8 +3,6 @@
 Transfers work over a link with a smaller MTU than both ends believe. Once the exit is given up, nothing of it is left.
 """
 
-from __future__ import annotations
-
 import sys
 
 import pytest

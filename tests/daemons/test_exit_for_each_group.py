@@ -1,7 +1,5 @@
 """With real tunnels, sales never leaves from the exit node `office`: by choice, failover, a chain, or from a phone."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.real.hosts import Host, World

@@ -1,7 +1,5 @@
 """Commands about exits have taken effect when they are answered, also several at once, or after a new key."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

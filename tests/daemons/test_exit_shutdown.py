@@ -1,7 +1,5 @@
 """An exit node that nobody can dial announces a restart whenever its daemon ends, also when its host is shut down."""
 
-from __future__ import annotations
-
 import signal
 
 import pytest

@@ -1,8 +1,6 @@
 """`exit use` tests the exit, and the exit's daemon answers DNS, on hosts with real WireGuard. The host `names` is the
 router of both, with a DNS server at link-local addresses."""
 
-from __future__ import annotations
-
 import json
 import signal
 from dataclasses import dataclass

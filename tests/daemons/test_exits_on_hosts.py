@@ -1,8 +1,6 @@
 """Two exits share a default route to a host outside, with real daemons and real WireGuard. When one exit loses
 its uplink, it says so, and the other takes over its share."""
 
-from __future__ import annotations
-
 import time
 from base64 import b32decode
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Hosts on slow links: packets take seconds, and none is lost."""
 
-from __future__ import annotations
-
 import os
 import re
 

@@ -5,8 +5,6 @@ firewalld is not installed, because it would start on this machine. Instead, its
 the test.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

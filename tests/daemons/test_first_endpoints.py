@@ -1,7 +1,5 @@
 """The role with which a newcomer starts, and the addresses that a peer publishes after a new IPv6 prefix."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.real.nat import INSIDE

@@ -3,8 +3,6 @@
 Users only paste them. At most they have to type the address after the `@`, and then the first machine tells them so.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Twenty machines from one image become a mesh by themselves, and the mesh tidies up after those that are killed."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from functools import partial

@@ -1,7 +1,5 @@
 """A member that has replaced its WireGuard key keeps its interface, and stays reachable at its former address."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.daemons.pings import Pings

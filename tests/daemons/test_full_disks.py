@@ -1,7 +1,5 @@
 """Hosts whose disks are full: a command that has to write fails, names the cause, and can be repeated later."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

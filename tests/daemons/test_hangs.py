@@ -1,7 +1,5 @@
 """A process that hangs is replaced, or its user is told how to replace it."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.helpers.left_out import need

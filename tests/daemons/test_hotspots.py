@@ -6,8 +6,6 @@ container ─ docker0 ┤ laptop ═══ nas ── office ── printer
 pod, kind ── veths ─┘
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """A new member accepts the domains in its command, but takes none from another mesh."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Simulated nodes that join: which errors they get, and that a refused join leaves nothing behind."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

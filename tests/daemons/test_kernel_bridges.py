@@ -1,7 +1,5 @@
 """A chain of meshes with the WireGuard of the kernel. When one of two bridges dies, the other takes over."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.daemons.real_meshes import SETTLES, SOON, Meshes

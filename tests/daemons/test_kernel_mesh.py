@@ -1,8 +1,6 @@
 """A small mesh with the WireGuard of the kernel: three daemons ping each other, one is killed, one leaves, and all are
 stopped."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

@@ -6,8 +6,6 @@ Usually there is one kill for each command. This makes at least 200 kills:
     SMEG_KILLS=200 pytest tests/daemons/test_killed_commands.py
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait

@@ -1,7 +1,5 @@
 """Simulated members that leave or are evicted, also while other nodes fail."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.membership.core import Membership

@@ -1,7 +1,5 @@
 """The only daemon of a mesh loses its database, and its user pastes the commands that `status` names."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """A client on a metered link says so little that it may be silent for a while, and nobody misses it."""
 
-from __future__ import annotations
-
 from tests.mesh.worlds import UntracedWorld
 
 

@@ -1,8 +1,6 @@
 """A member publishes addresses at which it cannot be reached: that of its container bridge, which every host has, and
 that of a router that lets nothing in. Others reach it all the same, over IPv4 and over IPv6."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import pytest

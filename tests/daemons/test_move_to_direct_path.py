@@ -4,8 +4,6 @@ Pings count from the first answer on. If the first handshake is lost, because a 
 tunnel is restarted after up to 1.5 s, and WireGuard drops the packets that have waited for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

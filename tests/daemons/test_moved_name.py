@@ -1,8 +1,6 @@
 """A peer that publishes a host name gets another address. The only other member is behind a NAT, and finds the peer by
 looking the name up again."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import pytest

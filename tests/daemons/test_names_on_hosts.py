@@ -1,8 +1,6 @@
 """Common resolvers find the names of three hosts with real WireGuard, with the configuration files that
 docs/guides/dns.md shows."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """A host whose own uplink has a small MTU. The kernel fragments probes there, but refuses batches of large packets."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A phone that has only IPv6, behind a NAT64, in a mesh whose other member has only IPv4."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

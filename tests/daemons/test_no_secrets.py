@@ -1,8 +1,6 @@
 """Tokens and keys are only where they belong. They never appear in arguments, environments, logs, answers or other
 files."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.daemons.token_secrets import of_token

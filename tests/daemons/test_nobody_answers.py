@@ -1,8 +1,6 @@
 """If no member answers at the address in a token, joining fails. The error names the address and the reason, and
 nothing of the mesh is left. One daemon tries all cases at once."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """An exit that uses another one and shares a network restarts unnoticed. The daemons run in virtual time."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network
 
 from smeg.documents.addresses import node_id

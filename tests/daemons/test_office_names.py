@@ -1,7 +1,5 @@
 """A laptop at home, a peer and its phone use the DNS server of an office. Home and office have the same addresses."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace

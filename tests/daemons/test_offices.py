@@ -1,8 +1,6 @@
 """Members advertise the network of an office. It stays reachable when a server there becomes a member itself, and when
 one of two routers is unplugged."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.real.hosts import World

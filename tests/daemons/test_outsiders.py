@@ -1,8 +1,6 @@
 """A service on a mesh address can be reached by members and from networks that this node advertises, but not by other
 hosts on the same link."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

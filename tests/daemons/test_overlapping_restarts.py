@@ -1,7 +1,5 @@
 """A daemon starts while the daemon of another peer is down."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.helpers.nodes import Node, make_world, start_mesh, wait_for

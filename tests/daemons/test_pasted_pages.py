@@ -4,8 +4,6 @@ The machines already have the programs of this checkout, so commands that instal
 systemd and no sshd, so the guides for ssh, the web page, HTTPS and the Pi-hole are not pasted.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager

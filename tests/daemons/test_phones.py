@@ -4,8 +4,6 @@ It reaches a member, a printer, another mesh and the internet by name: through i
 the first is switched off. Both peers use the exit `gate`, and are bridges to the other mesh.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Two nodes behind a router ask it to open their ports with PCP, NAT-PMP or UPnP. Then others can dial them."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,8 +1,6 @@
 """Two daemons with real WireGuard that exchange pings: both ends of the tunnel have one preshared key, and no ping is
 lost when it changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """A state folder on a read-only file system is called that."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.real.hosts import World

@@ -1,8 +1,6 @@
 """Real daemons with real WireGuard, of which some are dialled over IPv4 and some over IPv6, and the commands that users
 type there."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

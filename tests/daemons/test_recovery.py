@@ -1,8 +1,6 @@
 """Daemons come back by themselves, with the same keys and memberships, after a damaged database, a kill or malformed
 messages. A join that was interrupted is either complete or has left nothing behind."""
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A node takes a name while an admin gives the same name to another machine."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

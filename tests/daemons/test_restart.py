@@ -1,8 +1,6 @@
 """Daemons are killed, restarted and configured anew, and nobody loses packets by this, because the tunnels stay. The
 tests use real WireGuard."""
 
-from __future__ import annotations
-
 import signal
 
 import pytest

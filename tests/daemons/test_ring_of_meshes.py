@@ -4,8 +4,6 @@ When the bridge on the short path dies, packets take the long one, and none ever
 packet filter drops what it forwards adds rules that let the meshes through.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """A laptop's default route moves to another address, while the former one stays assigned."""
 
-from __future__ import annotations
-
 from collections import namedtuple
 
 import pytest

@@ -1,7 +1,5 @@
 """Rules with real daemons, tunnels and packets: what they refuse gets an answer, and open connections end."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass

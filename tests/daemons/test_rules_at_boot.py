@@ -1,7 +1,5 @@
 """If `nft` fails after a boot, no tunnel bypasses the access rules."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Services that start after smeg-node can use the addresses, routes and names of its meshes."""
 
-from __future__ import annotations
-
 import socket
 import sys
 from ipaddress import ip_network

@@ -1,7 +1,5 @@
 """A server with a floating address relays between clients whose firewalls accept only answers."""
 
-from __future__ import annotations
-
 import signal
 from typing import Literal
 

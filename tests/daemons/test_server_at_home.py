@@ -3,8 +3,6 @@
 The other network has the same private range as the home, and another host has the server's address there.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.real.nat import INSIDE

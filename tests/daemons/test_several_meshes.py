@@ -1,7 +1,5 @@
 """On a machine in several meshes, a command finds the mesh from the machine that it names, and its hints name it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,8 +1,6 @@
 """`smeg-cli share` with real daemons: members reach a printer in an office over IPv4, also from behind a NAT, and while
 another site has the same network."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator

@@ -1,8 +1,6 @@
 """Members can be reached by short names, except for names that the resolver of the host knew first. Each name keeps its
 meaning."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 

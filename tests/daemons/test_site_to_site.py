@@ -1,7 +1,5 @@
 """With real daemons: the routes that `share` prints link two sites at their real addresses."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import ip_network
 

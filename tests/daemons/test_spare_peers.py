@@ -1,7 +1,5 @@
 """A phone with a spare file: members reach it by whichever file is switched on, also while its first peer is dead."""
 
-from __future__ import annotations
-
 import signal
 from typing import Any
 

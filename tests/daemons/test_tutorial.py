@@ -1,7 +1,5 @@
 """The commands of the tutorial print what the page shows, on machines like those that the page describes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

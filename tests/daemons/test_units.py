@@ -1,7 +1,5 @@
 """systemd accepts the unit files, and they take away rights that the programs do not need."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

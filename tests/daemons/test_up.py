@@ -1,7 +1,5 @@
 """`smeg-cli up` on machines that have smegmesh installed and nothing else: no configuration, no daemon, no mesh."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator

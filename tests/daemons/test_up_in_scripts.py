@@ -1,7 +1,5 @@
 """`smeg-cli up` in the scripts that set up a fleet: at the first boot, and each time the provisioning runs again."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

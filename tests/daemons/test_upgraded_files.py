@@ -1,8 +1,6 @@
 """An upgrade replaces the files of the program while the daemon runs. So a daemon loads at once all modules that its
 configuration needs, and never one of another version."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """A token with `--via` lets a machine join through a peer that did not exist when the token was made."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

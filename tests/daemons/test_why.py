@@ -1,7 +1,5 @@
 """`why` and `share` with real daemons: they say what the kernel does with a packet, and what a port answers."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

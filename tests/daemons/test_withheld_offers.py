@@ -1,8 +1,6 @@
 """With real daemons: a member advertises only what its host has set up, and an office that is shared both ways reaches
 the members by the route that `share` prints."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

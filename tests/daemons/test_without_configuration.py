@@ -1,8 +1,6 @@
 """A daemon works without a configuration file. It goes on when its terminal closes, and finds a file that is written
 later."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

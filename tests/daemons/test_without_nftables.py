@@ -1,7 +1,5 @@
 """A host without nftables has no tunnels while its mesh has rules or guests, and says so."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

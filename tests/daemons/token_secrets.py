@@ -1,7 +1,5 @@
 """The parts of a token that must not appear in any output."""
 
-from __future__ import annotations
-
 from smeg.documents.pasted_tokens import TOKEN_PREFIX
 from smeg.documents.tokens import read_token
 from tests.helpers.loopback import spellings

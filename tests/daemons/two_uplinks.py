@@ -7,8 +7,6 @@
 answers each packet through the interface on which it came in. So an answer proves which exit was used.
 """
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 from ipaddress import IPv6Network

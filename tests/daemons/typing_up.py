@@ -1,7 +1,5 @@
 """Runs `smeg-cli` on a host, as a person who sets the host up would."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

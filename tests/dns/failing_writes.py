@@ -1,7 +1,5 @@
 """Writes a hosts file in the mount namespace of a host, where the test has made the write fail."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address
 
 from actors.dns.edges.hosts_file import HostsFile

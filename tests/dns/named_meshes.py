@@ -1,7 +1,5 @@
 """Meshes for the tests of names: members with a name and a profile, and a zone that has heard of them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from functools import cache
 from ipaddress import IPv6Address

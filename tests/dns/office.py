@@ -1,7 +1,5 @@
 """A mesh with DNS records. Its member `gate` shares the network of an office, and has the endpoint vpn.example.org."""
 
-from __future__ import annotations
-
 from functools import cache
 from ipaddress import IPv4Address, IPv4Network
 

@@ -1,7 +1,5 @@
 """A device with an IPv4 address of its own has A and PTR records, whichever of its annexes comes first."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

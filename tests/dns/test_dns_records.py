@@ -1,7 +1,5 @@
 """Where the names that admins give lead: in the zone of the mesh, and in outside domains."""
 
-from __future__ import annotations
-
 import dns.message
 import dns.name
 import dns.rcode

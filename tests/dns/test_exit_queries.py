@@ -1,7 +1,5 @@
 """The queries that an exit answers itself, and the names that it hides from its users."""
 
-from __future__ import annotations
-
 import struct
 
 import dns.message

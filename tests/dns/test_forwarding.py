@@ -1,7 +1,5 @@
 """The daemon corrects the answers of other DNS servers."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 
 import dns.flags

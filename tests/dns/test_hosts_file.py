@@ -1,8 +1,6 @@
 """The names of members in /etc/hosts. Lines that others wrote there take precedence, and stay when the names of members
 are removed."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The names that a peer answers itself for its devices."""
 
-from __future__ import annotations
-
 import dns.flags
 import dns.message
 

@@ -1,7 +1,5 @@
 """The name in a query and its asker decide which server answers."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import dns.flags

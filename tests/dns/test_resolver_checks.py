@@ -1,7 +1,5 @@
 """When the daemon checks the host's resolver, when a failure counts, and which cause it names."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.dns.resolver_checks import ResolverChecks, dns_failure, hosts_file_failure

@@ -1,7 +1,5 @@
 """The DNS responder answers any bytes with a valid DNS message or not at all, and never raises an exception."""
 
-from __future__ import annotations
-
 import dns.edns
 import dns.flags
 import dns.message

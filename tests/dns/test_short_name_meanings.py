@@ -1,7 +1,5 @@
 """The first meaning of a short name stays, and `status` names the members to which no short name leads."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

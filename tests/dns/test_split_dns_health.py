@@ -1,7 +1,5 @@
 """When a silent DNS server of an office becomes a note. `tests/daemons/test_office_names.py` has a real server."""
 
-from __future__ import annotations
-
 import dns.message
 import pytest
 

@@ -1,8 +1,6 @@
 """The DNS zone: which member a label leads to, which claim to a label takes precedence, and which names exist without
 any records."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address
 
 import pytest

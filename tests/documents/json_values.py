@@ -1,7 +1,5 @@
 """Any value of JSON, for property tests."""
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 JSON = st.recursive(

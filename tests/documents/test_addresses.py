@@ -1,7 +1,5 @@
 """Names and addresses: the test vectors of docs/internals/protocol.md, and properties that all of them must have."""
 
-from __future__ import annotations
-
 import pickle
 import re
 from ipaddress import IPv6Address, IPv6Network

@@ -1,7 +1,5 @@
 """Annexes are read as they were signed, and malformed ones are neither signed nor read."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The chain of signatures: what a credential proves, and everything that must not pass for a credential."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import permutations
 

@@ -1,7 +1,5 @@
 """Where a member is dialled if its short code was answered at an address that it does not publish."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,8 +1,6 @@
 """Signed documents: any bytes are read as a statement or raise a `RemoteError`, and an altered document never
 counts."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

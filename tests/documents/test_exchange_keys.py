@@ -1,7 +1,5 @@
 """X25519: public keys, and proofs of possession that only the holders of the two secrets can make."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable
 

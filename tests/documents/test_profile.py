@@ -1,7 +1,5 @@
 """The profile of a node: its alias, description and services are read as they were written, and reach all members."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any

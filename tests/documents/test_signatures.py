@@ -1,7 +1,5 @@
 """Ed25519 signatures: valid ones pass, and nothing else does, not even variants that the curve would allow."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,8 +1,6 @@
 """Tokens: the test vector of docs/internals/formats.md, the codes for damaged tokens, and that any other text is
 refused."""
 
-from __future__ import annotations
-
 from base64 import encodebytes
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The test vectors in the documentation, and public keys that are not valid."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -8,8 +8,6 @@ The checks on real devices change the network namespace in which they run, and /
 and a private /run, and `tests/edges/test_backends.py` provides both. Each check leaves the namespace as it was.
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """A fixture for the tests of the transport."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """A control socket that a process of its own serves, perhaps as another user."""
 
-from __future__ import annotations
-
 import os
 import select
 import socket

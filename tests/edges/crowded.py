@@ -1,7 +1,5 @@
 """Gives this process as many descriptors as a peer with a thousand clients has, or none at all."""
 
-from __future__ import annotations
-
 import os
 import resource
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The two sides of the gossip codec, connected in memory or to a socket."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 The functions run on the host of `full_state.py`, because the loaders also look at its kernel and its /run.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The kinds of damage that a worn card or a power failure does to a file."""
 
-from __future__ import annotations
-
 import ctypes
 import random
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Injects disk faults that a process cannot undo, so tests call these functions with `call_in_child`."""
 
-from __future__ import annotations
-
 import atexit
 import ctypes
 import errno

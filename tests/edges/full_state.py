@@ -1,7 +1,5 @@
 """Fills the state folder of a real daemon by using every feature that saves something."""
 
-from __future__ import annotations
-
 import os
 import signal
 

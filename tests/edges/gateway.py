@@ -1,8 +1,6 @@
 """A host that routes between two meshes and an office, for tests of its firewall. The mesh interfaces are plain links,
 and a process on the host calls `Firewalls.ensure` on request."""
 
-from __future__ import annotations
-
 import pickle
 import sys
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """Checks of the holder of the tables against the real kernel. Each runs as root in a network namespace of its own."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Checks of the interfaces and processes of a backend on a real host. `backend_conformance.py` runs them."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """WireGuard interfaces for the checks of the backends, and what they leave on the host."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

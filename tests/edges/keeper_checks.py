@@ -1,8 +1,6 @@
 """Checks of `HostReconciler` against the real kernel. Each runs as root in a network namespace of its own, and gets an
 empty state folder."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from contextlib import closing

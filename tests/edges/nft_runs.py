@@ -1,7 +1,5 @@
 """What tests need that run `nft` in a namespace."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 TOP = Path(__file__).parents[2]

@@ -1,7 +1,5 @@
 """DNS servers on loopback that a test tells how to answer."""
 
-from __future__ import annotations
-
 import select
 import socket
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Checks of a backend's routes, and of the rules that lead to them. `backend_conformance.py` runs them."""
 
-from __future__ import annotations
-
 import socket
 from ipaddress import IPv6Interface, IPv6Network
 

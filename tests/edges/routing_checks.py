@@ -1,7 +1,5 @@
 """Checks of how the routes and rules of other programs are read and judged. They run as in `keeper_checks.py`."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from ipaddress import ip_network

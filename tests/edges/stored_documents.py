@@ -1,7 +1,5 @@
 """The content of a database that tests of its schema write and compare."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from pathlib import Path

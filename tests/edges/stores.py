@@ -1,7 +1,5 @@
 """State folders for the tests of the store, and short ways to write and read them."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

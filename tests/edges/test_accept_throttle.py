@@ -1,7 +1,5 @@
 """After too many new connections, the kernel ignores further ones for a moment."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.gossip.edges.accept_throttle import PERIOD, AcceptThrottle

@@ -1,7 +1,5 @@
 """Access to the transport: the policy, token buckets and frames, as values."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

@@ -1,8 +1,6 @@
 """Changing single allowed IPs gives the same peers as setting whole peers. A peer that keeps a prefix has it all the
 time."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 
 from hypothesis import given

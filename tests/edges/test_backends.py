@@ -4,8 +4,6 @@ The checks on real devices run one after another in a process with its own netwo
 private /run. If a check fails, all of that ends with it, and the next check gets a new process.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A relay passes on packets while `nft` is running, and the kernel ends up with the newest flows."""
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import closing

@@ -1,7 +1,5 @@
 """A backup can only be opened with its passphrase, and is restored completely or not at all."""
 
-from __future__ import annotations
-
 import io
 import os
 import pwd

@@ -1,7 +1,5 @@
 """Which build tools `needs.sh` asks for on each platform. `make test-arm` builds with them on armhf."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -1,8 +1,6 @@
 """The process that gives out tokens for short codes, on loopback. Many silent connections of strangers do not delay
 anybody else."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

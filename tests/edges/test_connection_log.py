@@ -1,7 +1,5 @@
 """The connection log in the kernel, with real packets: a `router` between a host in its mesh and one on its LAN."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass

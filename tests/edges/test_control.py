@@ -1,7 +1,5 @@
 """The control socket: only one daemon can have it, and without a daemon there is an error at once."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Only permitted users can use the control socket."""
 
-from __future__ import annotations
-
 import grp
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The codec of gossip connections: any bytes give messages or `ProtocolError`, and only the right ones a connection."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from itertools import product

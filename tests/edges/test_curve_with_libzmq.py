@@ -1,7 +1,5 @@
 """Each side of the gossip codec talks to libzmq, which earlier releases use."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import ExitStack

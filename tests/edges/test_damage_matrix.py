@@ -1,8 +1,6 @@
 """After any damage to a state file, either nothing changes, or a problem names the file and a remedy. No guard is
 weaker. The manual names the exceptions."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from contextlib import closing

@@ -1,7 +1,5 @@
 """A mesh whose files are damaged is not loaded until they are repaired, and the others load. No key is ever removed."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

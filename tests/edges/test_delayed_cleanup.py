@@ -1,8 +1,6 @@
 """After SIGTERM a shell waits, and then starts `smeg-node --clean-up`, unless the next daemon holds the lock or is
 about to take it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Connections that are known only by their descriptors. Such a descriptor may belong to something else by now."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

@@ -1,8 +1,6 @@
 """The sockets of the DNS server on loopback: UDP and TCP on the same port, with limits on everything that clients could
 fill."""
 
-from __future__ import annotations
-
 import select
 import socket
 from collections.abc import Callable, Iterator

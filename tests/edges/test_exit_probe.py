@@ -1,7 +1,5 @@
 """The probe of an exit node passes only if that node's daemon answers, for each IP version."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 import dns.message

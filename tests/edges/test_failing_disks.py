@@ -1,7 +1,5 @@
 """Documents that the store has acknowledged are still there after a kill, on a full disk, and after a failed fsync."""
 
-from __future__ import annotations
-
 import os
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """A peer with a thousand clients has descriptors that are too high for select(2)."""
 
-from __future__ import annotations
-
 import re
 import socket
 import sys

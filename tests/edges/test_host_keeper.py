@@ -1,7 +1,5 @@
 """Plans for a host are applied to a real kernel. `keeper_checks.py` and `routing_checks.py` have the checks."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """Link-local endpoints in the kernel backend's messages. These tests need no WireGuard in the kernel."""
 
-from __future__ import annotations
-
 import sys
 
 from smeg.documents.endpoints import Endpoint

@@ -1,7 +1,5 @@
 """Files that must be complete and private: written data survives, and exposed or damaged files are refused."""
 
-from __future__ import annotations
-
 import os
 import random
 import stat

@@ -1,7 +1,5 @@
 """The annotations that `drop_function_annotations` frees. It changes a whole process, so each test starts one."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

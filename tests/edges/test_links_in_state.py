@@ -1,7 +1,5 @@
 """Root opens nothing through a link in a state folder: the folder may once have belonged to the daemon's own user."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,8 +1,6 @@
 """Only one daemon can use a state folder. A second one is told which process holds the lock. If that process dies, the
 lock is released."""
 
-from __future__ import annotations
-
 import os
 import stat
 import subprocess

@@ -1,7 +1,5 @@
 """A state folder knows the machine that its keys belong to."""
 
-from __future__ import annotations
-
 import os
 from contextlib import closing
 from pathlib import Path

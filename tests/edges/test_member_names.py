@@ -1,7 +1,5 @@
 """The name of a member is found while the exit blocks the queries of a DNS cache on this host."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

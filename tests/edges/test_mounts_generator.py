@@ -1,7 +1,5 @@
 """The systemd generator orders the network mounts of fstab after the service, unless the service needs them."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from importlib import resources

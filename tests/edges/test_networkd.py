@@ -1,8 +1,6 @@
 """Whether systemd-networkd keeps the routing rules of other programs. The last of its configuration files decides
 this."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.client.doctor.host_facts import networkd_keeps_rules

@@ -1,7 +1,5 @@
 """A process that somebody else has started is not confused with any other, and its end is noticed."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A missing package is named as the machine's distribution names it. A PATH with a few programs imitates each one."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

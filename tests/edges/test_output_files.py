@@ -1,7 +1,5 @@
 """Other programs may move, empty or remove a log file. Nothing that is written after that gets lost."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Manifests, locks, sources and tools. The installer and the built files are tested on whole machines."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,8 +1,6 @@
 """The endpoints at which a member is dialled back: only on the link from which the member has connected. These tests
 dial nothing."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 
 import pytest

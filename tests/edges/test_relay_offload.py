@@ -1,7 +1,5 @@
 """The kernel passes on the data packets of other members' WireGuard sessions, and only these."""
 
-from __future__ import annotations
-
 import json
 import sys
 from typing import Any

@@ -4,8 +4,6 @@ The sender makes the batches itself (UDP_SEGMENT), so the test knows what is in 
 or one by one, to be joined by its device. They leave it one by one, as on a wire.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections import Counter

@@ -1,7 +1,5 @@
 """The root helper carries out what the configuration allows, and refuses all else. Here it runs as the test's user."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

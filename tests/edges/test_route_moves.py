@@ -1,7 +1,5 @@
 """One interface's thread removes a route while that of another moves it between tables."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 from threading import Thread
 

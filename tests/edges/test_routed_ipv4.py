@@ -1,7 +1,5 @@
 """The remembered routes of a host follow the kernel's."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from contextlib import closing

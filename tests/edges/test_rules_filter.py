@@ -1,7 +1,5 @@
 """Rules in the kernel: real packets pass exactly if a simple model of the rules allows them, and `why` does."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

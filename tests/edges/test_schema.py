@@ -1,8 +1,6 @@
 """The database of an earlier release is upgraded completely or not at all, and a copy of the old one stays beside
 it."""
 
-from __future__ import annotations
-
 import sqlite3
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """If smeg-node cannot start, the reason that is shown is the error that it has printed itself."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Connections on loopback whose line is cut. It stays cut for them, so only a new connection carries a message."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Iterator

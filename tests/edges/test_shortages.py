@@ -1,7 +1,5 @@
 """A shortage of descriptors is not taken for something that this host lacks, because nothing would ask again."""
 
-from __future__ import annotations
-
 import errno
 import sys
 from functools import partial

@@ -1,7 +1,5 @@
 """If there are too many silent connections, one of them is ended, but never the only one of its address."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

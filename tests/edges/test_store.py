@@ -1,7 +1,5 @@
 """The store: acknowledged data is on disk, damaged data is kept and reported, and keys survive everything."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

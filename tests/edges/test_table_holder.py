@@ -1,7 +1,5 @@
 """The held copies of the tables stay as long as they are needed, and no longer. `holder_checks.py` has the checks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

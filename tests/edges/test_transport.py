@@ -1,7 +1,5 @@
 """The transport between nodes, with real sockets on loopback: how messages arrive, and where a node listens."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

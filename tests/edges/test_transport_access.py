@@ -1,7 +1,5 @@
 """The transport lets in only some nodes, and passes on only some messages of members, strangers and evicted nodes."""
 
-from __future__ import annotations
-
 import os
 import socket
 import time

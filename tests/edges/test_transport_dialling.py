@@ -1,7 +1,5 @@
 """Dialling other nodes: which endpoints are tried, how often, and when a connection ends."""
 
-from __future__ import annotations
-
 import os
 import select
 import socket

@@ -1,7 +1,5 @@
 """The listener limits clients that flood it or break the protocol, and keeps serving the others."""
 
-from __future__ import annotations
-
 import os
 import select
 import socket

@@ -1,7 +1,5 @@
 """The limits of a transport for strangers and members: memory, connections, messages and bytes."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

@@ -1,7 +1,5 @@
 """Tunnel packets share a connection with heartbeats, which wait behind all that the send window lets through."""
 
-from __future__ import annotations
-
 from collections import deque
 from math import inf
 from typing import NamedTuple

@@ -1,8 +1,6 @@
 """The text protocol of the userspace interface: everything that is rendered reads back the same, and nonsense is
 refused."""
 
-from __future__ import annotations
-
 import errno
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, IPv6Network

@@ -1,8 +1,6 @@
 """Heartbeats as datagrams between two sockets on this host. The test itself delivers everything that would go over a
 connection."""
 
-from __future__ import annotations
-
 import socket
 import sys
 from collections.abc import Iterator

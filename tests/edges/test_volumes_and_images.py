@@ -1,7 +1,5 @@
 """State folders that an orchestrator has handed out, or that were copied with an image."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import stat

@@ -1,7 +1,5 @@
 """Packets on WireGuard's port that are not for WireGuard here."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.edges.wireguard_port_checks import check_receiving_and_sending, check_without_raw_sockets

@@ -1,7 +1,5 @@
 """The parts of the transport tests that need a process of their own."""
 
-from __future__ import annotations
-
 import os
 import random
 import select

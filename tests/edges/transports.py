@@ -1,7 +1,5 @@
 """Transports with real sockets on loopback, and foreign clients that connect to them."""
 
-from __future__ import annotations
-
 import os
 import random
 import resource

@@ -1,7 +1,5 @@
 """The checks of `test_wireguard_port.py`, which run on a host of their own."""
 
-from __future__ import annotations
-
 import select
 import socket
 import subprocess

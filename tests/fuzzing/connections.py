@@ -1,7 +1,5 @@
 """The target for the codec of gossip connections."""
 
-from __future__ import annotations
-
 from actors.gossip.edges.curve import MAX_MESSAGE_BYTES, MAX_PARTS, MORE, SEALED_COMMAND
 from actors.gossip.edges.zmtp import METADATA, ProtocolError, is_valid_metadata
 from tests.edges.curve_pairs import new_pair

@@ -3,8 +3,6 @@
 The folder collects the inputs that have reached new code. With a file instead of the folder, that input is repeated.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

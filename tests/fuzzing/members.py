@@ -1,7 +1,5 @@
 """Targets for a member's messages. Each input is signed with the member's keys, and sent to a simulated node."""
 
-from __future__ import annotations
-
 import zlib
 from contextlib import suppress
 from itertools import count

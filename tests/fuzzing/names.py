@@ -1,7 +1,5 @@
 """DNS queries to a node or an exit, and the answers that an exit gets from its resolvers, or a node from an office."""
 
-from __future__ import annotations
-
 from itertools import count
 
 import dns.message

@@ -1,7 +1,5 @@
 """The answers that `add` and `upgrade` get from another machine."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from tempfile import TemporaryDirectory

@@ -1,7 +1,5 @@
 """Targets for the packets that a router or any other host can send without a key of the mesh."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Targets with state: an input is a sequence of steps. All their sockets are on loopback."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from contextlib import ExitStack, closing, suppress

@@ -1,7 +1,5 @@
 """`make fuzz`: runs `fuzzer.py` for one target after another, and reports what each has found."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The base class of everything that is fuzzed."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
 

@@ -4,8 +4,6 @@ The network delays and loses messages. Time is virtual and randomness comes from
 Nothing here checks anything.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping

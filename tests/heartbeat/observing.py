@@ -2,8 +2,6 @@
 observer suspects. Nothing here checks anything.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from actors.heartbeat.detection import DetectionConfig

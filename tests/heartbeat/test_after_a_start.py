@@ -1,7 +1,5 @@
 """Reports and tunnels after the start of a daemon, in the simulated world."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.simulated.testbed import SimulatedTestbed

@@ -1,8 +1,6 @@
 """Answers to epochs from nodes with different member lists: some can be read, and the others must not cause
 verdicts."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.heartbeat.roll_call import ANSWER_WINDOW, read

@@ -1,7 +1,5 @@
 """Heartbeats show that another node knows other deaths or documents. A difference that lasts is repaired."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.heartbeat.anti_entropy import REPAIR_INTERVAL

@@ -1,7 +1,5 @@
 """A daemon that is down on a host that is up: how observers agree on it, and how long its tunnels stay."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.heartbeat.detection import DetectionConfig

@@ -1,7 +1,5 @@
 """How state updates spread: which members they are sent to, and how many travel in one message."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.heartbeat.member_states import MemberState, StateUpdate

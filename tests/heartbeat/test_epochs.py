@@ -1,8 +1,6 @@
 """Epochs as time passes: how answers travel, when a missing answer counts, how long answers are kept, and what brings a
 silent member back."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """The failure detector: when an observer suspects a member, and how many observers it takes to declare it dead."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import pairwise
 

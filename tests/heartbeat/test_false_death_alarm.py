@@ -1,7 +1,5 @@
 """An alarm names the member that keeps reporting this node dead. A few mistakes raise no alarm."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from hypothesis import given

@@ -1,8 +1,6 @@
 """A member that keeps reporting live members dead soon causes no packet loss, and real deaths are still
 found."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.heartbeat.detection import DetectionConfig

@@ -1,8 +1,6 @@
 """Isolation: a node that hears nothing from half of the members it watches assumes that it is cut off, and looks for
 others."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """A node judges silence only up to what it has really sent and read, and limits the work that failures cause."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

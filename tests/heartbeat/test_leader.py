@@ -1,7 +1,5 @@
 """The leader: which member follows a dead one, and how long the others wait for a silent one."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

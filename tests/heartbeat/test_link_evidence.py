@@ -1,8 +1,6 @@
 """Connections to watched members: which results of dialling are evidence of a death, and when a member is dialled
 again."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """A node whose own link may be bad suspects nobody until other members have answered it for a while."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.heartbeat.local_health import MAX_GAP, MIN_DURATION, LocalHealth

@@ -1,8 +1,6 @@
 """Clients that lose both of their peers at once, and the replacements too. They must not be thought dead, and they must
 learn which members are."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.heartbeat import isolation

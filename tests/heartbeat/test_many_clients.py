@@ -1,7 +1,5 @@
 """The work of a peer for one heartbeat does not grow with the number of its clients."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.heartbeat.anti_entropy import EMPTY_ROOT

@@ -1,7 +1,5 @@
 """Slow links, as they are reported to the meshes."""
 
-from __future__ import annotations
-
 from actors.gossip.member_rtts import MemberRtts
 from smeg import messages as m
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip

@@ -1,7 +1,5 @@
 """State updates and answers give the same result in any order. Rules say which news clears which death."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

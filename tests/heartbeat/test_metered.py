@@ -1,8 +1,6 @@
 """Clients on metered links: they send and receive very little, are not thought dead for it, and still learn of
 deaths."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

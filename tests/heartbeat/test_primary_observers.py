@@ -1,8 +1,6 @@
 """In a quiet mesh a peer sends heartbeats to only two of its observers. Its death is found as fast as if all got
 them."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """A client sends its peers only the answers to epochs that they lack."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.heartbeat.detection import DetectionConfig

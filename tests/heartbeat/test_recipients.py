@@ -1,7 +1,5 @@
 """The members to which a node sends heartbeats, suspicions and news, and those that get none."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """The rules of the refresh, one by one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

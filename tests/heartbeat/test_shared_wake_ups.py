@@ -1,7 +1,5 @@
 """Heartbeats that come and go share their wake-ups, whatever the clocks of the hosts say."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from math import remainder
 

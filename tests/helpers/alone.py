@@ -4,8 +4,6 @@ Each worker holds a lock from the first to the last test of a file, because the 
 lock is exclusive for a file with such a test. These files come last, so they wait only for those that have begun.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The cache of test machines and guest kernels: folders that take long to build, kept outside the repository."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """A control socket with prepared answers. It speaks the real control protocol, but there is no daemon behind it."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ The function, its arguments and its result are pickled. The child imports the fu
 not import pytest, which is slow to load. If the function raises, the test fails with the child's traceback.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import subprocess

@@ -1,7 +1,5 @@
 """A simulated mesh that has existed for a long time, for tests that look at what its nodes know."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from actors.membership.core import Membership

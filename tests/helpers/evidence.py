@@ -4,8 +4,6 @@ A *source* of evidence is something that runs daemons, such as a world. It is qu
 the test has made itself is gone by then, so it is queried while the failure closes it.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -3,8 +3,6 @@
 A daemon may be dead or stopped by now. Then its exhibit is the error that the question has caused.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path

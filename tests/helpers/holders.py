@@ -1,7 +1,5 @@
 """Gets rid of the held copies of nftables tables, which outlive a killed daemon, and lists the tables that filter."""
 
-from __future__ import annotations
-
 from actors.host.edges.table_holder import parse_copy_name
 from scenarios.real.hosts import Host
 from smeg.acl.log_table import TABLE_PREFIX

@@ -1,7 +1,5 @@
 """A plugin for pytest: the last lines of a run say which tests this machine could not run, and why."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """Waits until a new address of this host receives packets."""
 
-from __future__ import annotations
-
 import subprocess
 
 from tests.helpers.nodes import wait_for

@@ -4,8 +4,6 @@ Tests of users' mistakes start them and ask them, and check the error message an
 behind.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

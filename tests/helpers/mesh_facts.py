@@ -1,7 +1,5 @@
 """The facts of a mesh, and their message, for tests that run no Membership core."""
 
-from __future__ import annotations
-
 from smeg import messages as m
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts

@@ -1,7 +1,5 @@
 """Runs mutmut on a seeded sample of its mutants, and shows those that survive. `pyproject.toml` selects the code."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Real daemons on hosts with networks of their own: tests start them, ask them, and wait for something to happen."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

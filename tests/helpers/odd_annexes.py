@@ -1,7 +1,5 @@
 """A simulated mesh in which one member signs whatever a test wants, and an example of each annex."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

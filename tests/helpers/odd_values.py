@@ -1,7 +1,5 @@
 """Makes variants of valid JSON, each with one odd value."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Extracts the shell commands that a reader of the documentation pastes into a terminal."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

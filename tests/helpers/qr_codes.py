@@ -1,7 +1,5 @@
 """Reads QR codes with a real reader, from pictures and from the output of a terminal."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

@@ -4,8 +4,6 @@ A daemon's seed also depends on the test that starts it, or on the fixture if se
 has the same keys when it runs alone. `tests/launcher/sitecustomize.py` applies the seed.
 """
 
-from __future__ import annotations
-
 import os
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A simulated mesh in which `web1` and `web2` provide the service `wiki`, and `vps` is the admin."""
 
-from __future__ import annotations
-
 from actors.node.environment import ActorOnDemand
 from actors.runtime.address import ActorKind
 from scenarios.simulated.fakes import Prober, ProbeResult

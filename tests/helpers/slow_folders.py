@@ -3,8 +3,6 @@
 These folders have their own marker, so that `make check` and `make test-versions` can still select their cheap tests.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

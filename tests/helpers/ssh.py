@@ -1,7 +1,5 @@
 """A user of ssh whose home is a temporary folder, and a real sshd on loopback for that user."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shlex

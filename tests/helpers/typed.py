@@ -1,7 +1,5 @@
 """Runs `smeg-cli` commands against a daemon with prepared answers."""
 
-from __future__ import annotations
-
 from click.testing import CliRunner, Result
 
 from smeg.cli.main import main

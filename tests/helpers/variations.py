@@ -1,7 +1,5 @@
 """A plugin for pytest: cases of a test that `make test` leaves to slower suites, because they vary another case."""
 
-from __future__ import annotations
-
 import pytest
 
 

@@ -3,8 +3,6 @@
 `wg` itself can also read a pipe, as `/dev/stdin`.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from scenarios.real.hosts import Host

@@ -1,7 +1,5 @@
 """Hosts for the tests of the plan: one ordinary example, and random ones."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Network, ip_address, ip_interface, ip_network
 from random import Random

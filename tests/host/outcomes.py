@@ -1,7 +1,5 @@
 """What was applied on a host, and how that is judged."""
 
-from __future__ import annotations
-
 from actors.host.outcome import ApplyResult, Outcome
 from smeg.errors import Problem
 from smeg.problems.nftables import NftError

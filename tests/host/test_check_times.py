@@ -1,7 +1,5 @@
 """When the host is checked against its plan again."""
 
-from __future__ import annotations
-
 from actors.host.check_times import CHECK_EVERY, PAUSE_CAP, CheckTimes
 
 

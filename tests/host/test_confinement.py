@@ -1,7 +1,5 @@
 """A confinement lasts as long as the tunnel can, and counts only in a table that survives a flush."""
 
-from __future__ import annotations
-
 from actors.host.confinement import Confinement
 from smeg import messages as m
 from smeg.documents.addresses import host_prefix, overlay_address

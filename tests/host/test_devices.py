@@ -1,7 +1,5 @@
 """The way of a device's internet traffic, and the problems that its peer shows."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.host.forwarding import ForwardingPlan

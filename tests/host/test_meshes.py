@@ -1,7 +1,5 @@
 """The inputs of a host's plan, from the messages about its meshes."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 
 import pytest

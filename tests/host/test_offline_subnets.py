@@ -1,7 +1,5 @@
 """Which subnets stay routed into a mesh without a router. `tests/daemons/test_offline_subnets.py` sends the packets."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network, ip_address
 
 from smeg.model.host_setup.kernel_routing import FLOATING_METRIC, Network

@@ -1,7 +1,5 @@
 """An offer counts as set up only if the kernel has everything for it. Otherwise a problem says why."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network
 from random import Random
 

@@ -1,7 +1,5 @@
 """The plan of a host: its addresses, routes and settings. `tests/random_hosts/` shows what real packets do."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import IPv4Interface, IPv4Network, ip_address, ip_interface
 from random import Random

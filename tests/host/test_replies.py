@@ -1,7 +1,5 @@
 """A command that changes the host is answered when the host follows it, or with the problem that prevents that."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.host.meshes import HostMeshes

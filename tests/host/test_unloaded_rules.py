@@ -1,7 +1,5 @@
 """Which tunnels a host has while its table of access rules is refused or still loading, and what `status` shows."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address
 from random import Random
 

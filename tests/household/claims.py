@@ -3,8 +3,6 @@
 A finding is false unless this file says when it is true. So a new problem or note cannot pass unnoticed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Set
 from typing import NamedTuple

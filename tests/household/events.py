@@ -1,7 +1,5 @@
 """Draws everyday events. A seed repeats them, because they depend only on the situation and never on the daemons."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from random import Random

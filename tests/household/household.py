@@ -8,8 +8,6 @@
 | `phone` | a device of the server |
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Compares what the machines say with the truth, look after look. It reads no clock, and asks no machine."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence

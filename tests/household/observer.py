@@ -1,7 +1,5 @@
 """Finds the truth by real requests between the machines, and asks each machine for `status` and `doctor`."""
 
-from __future__ import annotations
-
 import json
 import select
 import time

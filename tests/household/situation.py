@@ -1,7 +1,5 @@
 """Where the machines of the household are, and which of them can reach each other there."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import Literal

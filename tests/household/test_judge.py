@@ -1,7 +1,5 @@
 """The judge of the household's week finds each kind of wrong verdict, and accepts true words."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

@@ -1,7 +1,5 @@
 """No problem while all works, and the right cause when it does not. See `docs/internals/testing.md`."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable, Iterator

@@ -4,8 +4,6 @@ The daemons treat private addresses differently, so this internet has public add
 which belongs to nobody, and no packet leaves the test's namespaces.
 """
 
-from __future__ import annotations
-
 import sys
 from itertools import count, cycle
 

@@ -1,7 +1,5 @@
 """One run: each event happens, the household is watched, and `doctor` runs on every machine."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """Fetches Debian's packages with the host's apt, and unpacks them without installing them."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,8 +1,6 @@
 """A guest in QEMU, with Debian's usual kernel. It needs no source and no compiler, but about ten times the processor
 time of User-Mode Linux, and it has only the real clock."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from pathlib import Path

@@ -4,8 +4,6 @@ The guest sees all files of this machine, and keeps its changes in memory. Only 
 `build/` stays. It has no network but the one that the command makes. `init.sh` is its first process.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

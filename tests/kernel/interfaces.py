@@ -3,8 +3,6 @@
 A test fails if one of its hosts has a tun interface, as wireguard-go makes, or if it runs daemons that never have one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import TYPE_CHECKING

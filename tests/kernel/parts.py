@@ -1,7 +1,5 @@
 """The tests that `make test-kernel` runs. Most of them also run with wireguard-go, in the other test targets."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -1,7 +1,5 @@
 """Runs a command in a guest whose kernel has WireGuard: `python -m tests.kernel.run -- COMMAND`."""
 
-from __future__ import annotations
-
 import os
 import random
 import sys

@@ -1,7 +1,5 @@
 """`make test-kernel`: runs each part of `parts.py` on a kernel with WireGuard, and adds up the results."""
 
-from __future__ import annotations
-
 import os
 import platform
 import subprocess

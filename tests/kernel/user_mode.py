@@ -4,8 +4,6 @@ Debian builds it without WireGuard and without some parts of nftables. These are
 the source of the same version. As a program, this file builds them, and fails if it cannot.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -1,8 +1,6 @@
 """The test network (`Bed`): Debian containers on one link with a router. docs/internals/testing.md shows how tests use
 it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Collection, Iterator

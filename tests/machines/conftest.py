@@ -1,7 +1,5 @@
 """The fixtures for tests on whole machines. Every test in this folder has the marker `machines`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

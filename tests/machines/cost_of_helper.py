@@ -3,8 +3,6 @@
 Two whole machines form a mesh. The daemon of the second machine stays root, and has the code of COMMIT if one is given.
 """
 
-from __future__ import annotations
-
 import sys
 from statistics import median
 

@@ -1,7 +1,5 @@
 """DNS servers in a bed. Each gives answers of its own and logs its queries, so a test sees which server was asked."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from ipaddress import ip_address

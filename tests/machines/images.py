@@ -7,8 +7,6 @@ They have the names of the real ones, so the Dockerfile and the examples are use
 - apt, pip and go take what they download from folders inside the images. Go has compiled its packages once before.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """A package index for pip in a bed. The router serves it over HTTP, at the address that stands for the internet."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from pathlib import Path

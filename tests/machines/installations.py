@@ -1,7 +1,5 @@
 """Checks that every way of installing has to pass."""
 
-from __future__ import annotations
-
 from smeg.edges.system.installation import FROM_SOURCE, SOURCES
 from tests.machines.machine import Machine
 from tests.machines.user import ANYBODY

@@ -1,7 +1,5 @@
 """Hosts that look up names in different ways: how each is before smegmesh comes, and what the manual adds to it."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Machines with ssh: the laptop of a user called alice, her servers, and a terminal at which she types."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

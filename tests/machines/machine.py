@@ -1,7 +1,5 @@
 """One Debian machine with its own systemd, under systemd-nspawn. It shares the host's kernel."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import signal

@@ -1,7 +1,5 @@
 """A newer version of smegmesh for the tests of upgrades, and the faults that it can have."""
 
-from __future__ import annotations
-
 import json
 
 from tests.machines.machine import Machine

@@ -1,7 +1,5 @@
 """smegmesh for the machines: its sources, its wheels, and what `make deb` and `make release` build."""
 
-from __future__ import annotations
-
 import ast
 import configparser
 import io

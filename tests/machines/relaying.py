@@ -1,7 +1,5 @@
 """Forces clients in a bed to use a relay, and finds out whether its kernel or its daemon relays."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The router of a test bed. Its namespaces hold the machines too, so nothing of a bed outlasts it."""
 
-from __future__ import annotations
-
 import subprocess
 import uuid
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs shell commands in the namespaces of another process: on a machine, or on the router."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """`smeg-cli add` with real ssh, from a laptop behind NAT, for servers without Python and nftables."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

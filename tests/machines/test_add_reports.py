@@ -1,7 +1,5 @@
 """`smeg-cli add` on a laptop without a mesh, and what it says about its servers. All machines have the package."""
 
-from __future__ import annotations
-
 import json
 import shlex
 

@@ -1,7 +1,5 @@
 """`smeg-cli add` for machines on which no self-contained build fits, and for machines with little room."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.machines import packages

@@ -1,7 +1,5 @@
 """A backup brings the first machine back on another one, by the commands in docs/guides/admins.md."""
 
-from __future__ import annotations
-
 import base64
 import re
 

@@ -1,7 +1,5 @@
 """The test network keeps its promises. Other tests would pass for the wrong reasons if it did not."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.machines.bed import Bed, open_bed

@@ -1,7 +1,5 @@
 """Mounts and services can rely on the mesh from boot to shutdown, and after the host's network services restart."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.machines.bed import Bed, switch_on

@@ -1,7 +1,5 @@
 """The guide for containers, pasted on a machine with Docker's own engine and a firewall."""
 
-from __future__ import annotations
-
 from tests.helpers.pasting import blocks
 from tests.machines.bed import open_bed
 from tests.machines.images import DOCKER

@@ -1,7 +1,5 @@
 """The examples in docs/examples, with Docker's own engine and the commands that each file begins with."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

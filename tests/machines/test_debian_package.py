@@ -1,7 +1,5 @@
 """dpkg upgrades, removes and purges the package. What stays is what docs/guides/install.md says."""
 
-from __future__ import annotations
-
 from tests.machines.bed import Bed
 from tests.machines.installations import DAEMON, check_files, check_only_configuration_and_keys_are_left
 from tests.machines.packages import deb, install_tar

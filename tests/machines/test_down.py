@@ -1,7 +1,5 @@
 """A machine that is down stays down across boots and upgrades, with or without the block of its exit."""
 
-from __future__ import annotations
-
 from tests.machines.bed import Bed
 from tests.machines.logins import WITH_SSH
 from tests.machines.machine import Machine

@@ -1,7 +1,5 @@
 """An exit keeps traffic in, and the rules keep it out, whatever systemd does to firewall and kernel."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack
 

@@ -2,8 +2,6 @@
 
 cloud-init itself never runs, because it would ask metadata addresses."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """A machine gets the sources of another installation, checks itself, and builds them."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

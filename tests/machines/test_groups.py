@@ -1,7 +1,5 @@
 """The groups of the control socket exist before the first start, so commands that need them restart no daemon."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.machines.bed import Bed

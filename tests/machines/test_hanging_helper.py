@@ -1,7 +1,5 @@
 """A root helper that hangs is reported, and does no harm to the next daemon."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.machines.machine import Machine

@@ -1,7 +1,5 @@
 """The installer of the tar file: what it refuses, how it upgrades, and how a machine goes back."""
 
-from __future__ import annotations
-
 import fcntl
 import subprocess
 

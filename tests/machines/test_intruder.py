@@ -1,7 +1,5 @@
 """Code with the daemon's rights does not get root's: neither by itself, nor by the helper, nor by root's commands."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

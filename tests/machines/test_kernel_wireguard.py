@@ -4,8 +4,6 @@ Where this machine's kernel has no WireGuard, `make test-kernel` boots the machi
 mesh: a server, and three clients whose NATs drop each other's packets.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The options and the configuration of ssh, as `smeg-cli add` and `smeg-cli upgrade` use them on whole machines."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.machines import packages

@@ -4,8 +4,6 @@ Root's umask and the modes of the sources let nobody else read anything. All use
 installed files.
 """
 
-from __future__ import annotations
-
 from tests.machines import packages
 from tests.machines.bed import Bed
 from tests.machines.installations import check_files, check_only_configuration_and_keys_are_left

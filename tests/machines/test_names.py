@@ -1,7 +1,5 @@
 """Short names behind a router that answers for the host names of its machines: each name keeps its first meaning."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Other programs that manage the network are restarted beside a running mesh. Names, pings and rules still work."""
 
-from __future__ import annotations
-
 import json
 from concurrent.futures import ThreadPoolExecutor
 from itertools import permutations

@@ -1,7 +1,5 @@
 """A machine that is an exit and shares a network: beside firewalls, across an upgrade, and after it has stopped."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """DNS records with systemd-resolved, a hosts file and a phone. Home and office are both 192.168.1.0/24."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import NamedTuple

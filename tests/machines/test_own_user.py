@@ -1,7 +1,5 @@
 """Under systemd the daemon has a user of its own, and all that needs root works through its helper."""
 
-from __future__ import annotations
-
 import json
 
 from tests.helpers.nodes import wait_for_value

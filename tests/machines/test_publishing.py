@@ -1,7 +1,5 @@
 """The guide for publishing a service, pasted on a server with Caddy and on a machine behind a home router."""
 
-from __future__ import annotations
-
 from tests.helpers.pasting import blocks
 from tests.machines.bed import Bed, switch_on
 from tests.machines.user import form_mesh, install, mesh_addresses

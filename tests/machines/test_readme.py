@@ -1,7 +1,5 @@
 """The commands of the README, and the first rules, on machines that have only the package."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.real.sysctls import add_namespace

@@ -1,7 +1,5 @@
 """The files of `make release`, on machines without Python and nftables. Both releases of Debian get the same files."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """A mesh comes back by itself after its machines were switched off or killed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

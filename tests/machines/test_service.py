@@ -1,7 +1,5 @@
 """`smeg-cli service` under systemd: access for a user, and the API."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A user with sudo types the section *Start* of the README on new machines. `pytest -s` shows what she sees."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`status` names an actor that is stuck, and then systemd restarts the daemon."""
 
-from __future__ import annotations
-
 from tests.machines.machine import Machine
 from tests.machines.watching import no_ping_lost
 

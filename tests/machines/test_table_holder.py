@@ -1,7 +1,5 @@
 """The holder of the tables outlives a killed daemon under systemd, and is never left behind."""
 
-from __future__ import annotations
-
 import signal
 
 from actors.host.edges.table_holder import parse_copy_name

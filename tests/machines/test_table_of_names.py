@@ -1,7 +1,5 @@
 """The manual's table of which host finds which names. Each case sets up the host of one row, and fills that row."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection

@@ -3,8 +3,6 @@
 Both containers have a copy of the machine's own files, with the package of smegmesh.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 

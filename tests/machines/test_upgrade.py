@@ -1,7 +1,5 @@
 """`smeg-cli upgrade` with real ssh through the mesh, from a laptop behind NAT."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 

@@ -1,8 +1,6 @@
 """Machines that a release has installed and added are upgraded with the login that it has saved. They can roll
 back to the last release."""
 
-from __future__ import annotations
-
 import json
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """The public names in an accepted domain are asked where the host would have asked them without smegmesh."""
 
-from __future__ import annotations
-
 import re
 
 import dns.message

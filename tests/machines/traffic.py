@@ -1,7 +1,5 @@
 """Traffic of both families between the machines and the internet of a bed, and a capture of it on the wire."""
 
-from __future__ import annotations
-
 import itertools
 import shlex
 import sys

@@ -3,8 +3,6 @@
 python3 traffic_program.py FUNCTION ARGUMENT ...
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

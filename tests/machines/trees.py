@@ -3,8 +3,6 @@
 The host's apt downloads everything, so its mirror, its proxy and its certificates apply.
 """
 
-from __future__ import annotations
-
 import platform
 import subprocess
 from collections.abc import Iterable

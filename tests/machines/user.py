@@ -1,7 +1,5 @@
 """A user's steps on the machines: install smegmesh, form a mesh, and ping."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 from itertools import permutations

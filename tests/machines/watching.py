@@ -1,7 +1,5 @@
 """Checks on machines: for lost pings, and for the traces that smegmesh has left."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

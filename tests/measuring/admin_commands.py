@@ -4,8 +4,6 @@ Only the admin has a daemon, so all other members are offline. A command's time 
 so includes what follows from it, such as a new nftables table. The versions take turns, so other load hits them alike.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator, Mapping

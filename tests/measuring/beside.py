@@ -4,8 +4,6 @@ death.
 Each host is a network namespace with real daemons and tunnels. Programs that are not installed are left out.
 """
 
-from __future__ import annotations
-
 import shutil
 import statistics
 import time

@@ -5,8 +5,6 @@ Two real daemons are members of one mesh: a peer and a client. The other members
 Each figure is the median of several changes, less the time that the daemon uses while nothing changes.
 """
 
-from __future__ import annotations
-
 import os
 import tempfile
 import time

@@ -1,7 +1,5 @@
 """Gives the bench the programs of another checkout, so that a figure can be shown as a ratio from one run."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from scenarios.real.installed import path

@@ -3,8 +3,6 @@
 Each version has a mesh of its own. Both run at the same time, so that other load on the machine affects them alike.
 """
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Measures the traffic of an idle client, with and without `metered`, and extrapolates it to a month."""
 
-from __future__ import annotations
-
 import json
 import time
 

@@ -4,8 +4,6 @@ Each person owns two machines, which have her team's tag unless she is a guest. 
 people p0, p1 and so on. This is a program, and imports only what 1.9.0 has too, so each version writes its own formats.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from copy import replace

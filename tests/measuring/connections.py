@@ -2,8 +2,6 @@
 and restarts. `emulated_clients.py` emulates the clients. `make bench` measures these steps, and a test runs them,
 too."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Callable, Iterator

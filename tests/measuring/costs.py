@@ -4,8 +4,6 @@ Both are formed and watched at rest at the same time. Then more hosts join, one 
 Each of these is the relay between two clients at that time.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import time

@@ -1,7 +1,5 @@
 """A real peer whose clients are emulated (`emulated_clients.py`). More clients can join, and clients can die."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 import time

@@ -1,7 +1,5 @@
 """Trials of a real peer with many emulated clients: steady changes, failures, calm, and faults."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

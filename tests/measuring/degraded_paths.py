@@ -4,8 +4,6 @@ Each row of `ROWS` builds its own network, and returns a *trial*: a function tha
 result. All networks are built first, and then all trials run side by side, so no trial competes with starting daemons.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

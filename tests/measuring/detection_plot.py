@@ -1,7 +1,5 @@
 """Plots the detection times of a simulated run as SVG: one cumulative distribution for each failure."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from html import escape

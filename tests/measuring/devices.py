@@ -1,7 +1,5 @@
 """Measures a peer with many real WireGuard clients under an ACL, and their failover to its spare."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterable, Iterator

@@ -5,8 +5,6 @@ RTT` for an answered echo, `tcp NOW 0` for data that came back, and `closed NOW 
 only the standard library.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 import sys

@@ -14,8 +14,6 @@ Each client has a TCP connection of its own, and asks as much of the peer as a r
 The clients have no WireGuard, and a client that has missed some news catches up with the next news.
 """
 
-from __future__ import annotations
-
 import heapq
 import time
 from collections.abc import Callable

@@ -1,8 +1,6 @@
 """The heartbeats that emulated clients send and get as datagrams. All clients share one socket, and are named by their
 numbers. `actors/gossip/edges/udp_heartbeats.py` describes the offers."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ The admin, a second peer and one client run. The other members are offline clien
 documents, and a peer sends each of its online clients what it sends to this one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from scenarios.simulated.population import populate

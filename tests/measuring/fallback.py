@@ -1,7 +1,5 @@
 """Measures WireGuard over TCP: its throughput without a limit and at 50 Mbit/s, and pings beside a transfer."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from math import inf

@@ -1,7 +1,5 @@
 """The loads of `floods.py`. Each runs on a host of its own, against one gossip port, and ends by itself."""
 
-from __future__ import annotations
-
 import os
 import resource
 import socket

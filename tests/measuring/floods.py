@@ -1,7 +1,5 @@
 """Floods the gossip port of a real peer that has two other members, and watches its memory and their liveness."""
 
-from __future__ import annotations
-
 import time
 from base64 import b64decode
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 Each guest has a reach of her own, and a device on one of two admins. The mesh has no rules.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterator

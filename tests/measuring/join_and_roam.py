@@ -4,8 +4,6 @@ Each round has a new mesh: a public server, and a desktop and two laptops behind
 once, so that no backoff from an earlier move delays it.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterator, Sequence

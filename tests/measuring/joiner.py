@@ -5,8 +5,6 @@ documents, and `neighbours` emulates those that the two daemons talk to. So this
 it would have if all members were running.
 """
 
-from __future__ import annotations
-
 import os
 import statistics
 import subprocess

@@ -3,8 +3,6 @@
 Each host has a network of its own behind one router, and the clients accept no connection from outside.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -4,8 +4,6 @@ The server is the same as in a daemon, but has a process of its own and no other
 random order, and about one in ten does not exist.
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import random

@@ -5,8 +5,6 @@ discovery. All processes of all hosts count, less what they use while idle. Each
 of its own, and both run at the same time, so that other load on the machine affects them alike.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -6,8 +6,6 @@ much data as it can, and the counters of the hosts' interfaces show which path i
 a private network of this machine.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time

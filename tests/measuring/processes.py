@@ -1,7 +1,5 @@
 """Measures processes: what one has used so far, and how fast data gets from one host to another."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -3,8 +3,6 @@
 Every host is a network namespace. Nothing is measured here.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -1,7 +1,5 @@
 """Runs `echo_stream.py` between two hosts, and tells from its log when traffic was back after a fault."""
 
-from __future__ import annotations
-
 import sys
 import time
 from bisect import bisect_left

@@ -5,8 +5,6 @@ machine. Packets cross its links one by one, as on a wire, and the clients' inte
 interfaces do so only in the second half of the measurement.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterator, Mapping

@@ -4,8 +4,6 @@
 The mesh has 100 groups of 5, 50 or 300 members, and 200 rules, each of which lets a group reach a port of all members.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Collects the samples of a part whose rows are measured several times, and can fail one by one."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from statistics import median

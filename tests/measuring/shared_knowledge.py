@@ -4,8 +4,6 @@ Thousands of clients get the same payloads, so each payload is read only once. T
 code. A single client shows a digest only after news has reached that client: see `emulated_clients.py`.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Mapping
 from functools import lru_cache

@@ -5,8 +5,6 @@ Each person has one member of a simulated mesh. The provider runs in this proces
 
 # mypy: allow-untyped-calls
 
-from __future__ import annotations
-
 import time
 import warnings
 from collections.abc import Iterator

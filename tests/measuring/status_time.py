@@ -1,7 +1,5 @@
 """Measures the CPU time of `smeg-cli status` on a terminal. It asks a daemon with prepared answers."""
 
-from __future__ import annotations
-
 import os
 import pty
 import resource

@@ -1,7 +1,5 @@
 """Compares userspace networking with wireguard-go on a TUN device: two clients take turns with one peer."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Watches real daemons during a trial. Every wait has a limit, and what has not happened by then took `inf` seconds."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Collection, Mapping

@@ -1,7 +1,5 @@
 """Membership cores of a mesh with twelve members."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from random import Random
 

@@ -3,8 +3,6 @@
 The jobs have no cores. They are only their documents, so thousands of them cost little.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from random import Random

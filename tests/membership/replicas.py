@@ -1,7 +1,5 @@
 """Replicas that are filled with statements directly, without any verification; and ledgers that know some nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from smeg.crdt.replica import Replica

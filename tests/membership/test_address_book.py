@@ -1,8 +1,6 @@
 """The switchboard between members and connections: in each mesh, only the proven key of the other end decides which
 messages pass."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

@@ -1,8 +1,6 @@
 """Admins are added and removed: documents signed by a removed admin do not count, and all replicas agree on the
 admins."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

@@ -1,7 +1,5 @@
 """Admission of nodes: which members may admit, which nodes are admitted, and the code of each refusal."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import permutations

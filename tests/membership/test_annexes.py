@@ -1,8 +1,6 @@
 """Annexes, the documents that a node publishes beside its record: which of them count, in whatever order they
 arrive."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 

@@ -1,7 +1,5 @@
 """The checks of the ledger: which documents count, and which are refused under which code, without any other effect."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

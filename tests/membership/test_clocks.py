@@ -1,7 +1,5 @@
 """A wrong clock is reported to the user of its host, and has no other effect."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

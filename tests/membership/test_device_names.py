@@ -1,8 +1,6 @@
 """Names of devices without a daemon: which devices a name means, that it never hides a member's name, and when it
 ends."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import IPv6Address
 

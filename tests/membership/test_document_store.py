@@ -1,7 +1,5 @@
 """The ledger: a fork behaves like a separate ledger, and needs very little memory."""
 
-from __future__ import annotations
-
 import tracemalloc
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """The facts that the Membership core publishes: when they change, and what they share with their predecessors."""
 
-from __future__ import annotations
-
 import gc
 from random import Random
 from types import FrameType

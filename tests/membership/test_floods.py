@@ -1,8 +1,6 @@
 """Members that sign documents without end, and a token that is used without end. What is verified and kept of them is
 limited, and all replicas keep the same."""
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 

@@ -1,7 +1,5 @@
 """The documents by which an admin forgets members, and what other nodes make of them."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.crdt.roster import Verdict

@@ -1,7 +1,5 @@
 """The documents of ephemeral members are dropped, and nothing is lost that the mesh still needs."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

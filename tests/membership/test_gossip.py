@@ -1,7 +1,5 @@
 """Gossip between membership cores: who gets a rumour, and with which members a node compares its replica."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 

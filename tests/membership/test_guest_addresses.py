@@ -1,7 +1,5 @@
 """The members that a node announces name the guests, whether the tag comes with them or later."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.documents.addresses import overlay_address

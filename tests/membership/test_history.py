@@ -1,8 +1,6 @@
 """The output of `smeg-cli history`: all members list the same, it can be checked without a daemon, and gaps are
 noticed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any

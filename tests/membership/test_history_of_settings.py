@@ -1,7 +1,5 @@
 """Every kind of setting has its lines in the history, which name the admin that has signed the change."""
 
-from __future__ import annotations
-
 import subprocess
 from base64 import b64encode
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The membership core: which documents it stores, announces and passes on, and how much a member can request."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

@@ -1,7 +1,5 @@
 """A new member does not take over a name: the member that had it first keeps it, on every node."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

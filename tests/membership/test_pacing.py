@@ -1,7 +1,5 @@
 """How a peer with many clients paces rumours, snapshots and repairs, and what its clients forward."""
 
-from __future__ import annotations
-
 from functools import cache
 from itertools import pairwise
 

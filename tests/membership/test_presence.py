@@ -1,8 +1,6 @@
 """Which members stay in a mesh without an admin. No single clock or member decides this, nor the order of the
 records."""
 
-from __future__ import annotations
-
 from random import Random
 
 from hypothesis import given

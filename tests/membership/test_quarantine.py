@@ -1,7 +1,5 @@
 """A token for one use is used on both sides of a partition: neither new member is trusted until an admin decides."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """The range digest: it follows its definition, whatever changes have led to it. `test_repair.py` tests its use."""
 
-from __future__ import annotations
-
 from hashlib import blake2b
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Evictions and ended invitations: which other nodes they take with them, in whatever order the documents arrive."""
 
-from __future__ import annotations
-
 from hashlib import blake2b
 from itertools import permutations
 

@@ -1,7 +1,5 @@
 """The repair of two replicas: it makes them equal, at a cost that follows the number of differences."""
 
-from __future__ import annotations
-
 from collections import deque
 from functools import cache
 

@@ -1,7 +1,5 @@
 """The replica is a CRDT: merging in any order, any number of times, gives the same result."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 from hashlib import blake2b

@@ -1,7 +1,5 @@
 """The roster: it contains exactly the members that the definition says, in whatever order the documents arrived."""
 
-from __future__ import annotations
-
 from functools import cache
 from itertools import permutations
 

@@ -1,7 +1,5 @@
 """Settings for the whole mesh: all replicas agree on the version that counts, in whatever order its parts arrive."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

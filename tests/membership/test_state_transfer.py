@@ -1,7 +1,5 @@
 """A newcomer receives the documents of a mesh, and never counts a node as a member that is none."""
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 

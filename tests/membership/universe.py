@@ -1,7 +1,5 @@
 """A mesh with every kind of record and remove, from which property tests draw their documents."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cache
 

@@ -1,7 +1,5 @@
 """Adds devices to a simulated peer, and reads how others see them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from scenarios.simulated.simulation import Host, World

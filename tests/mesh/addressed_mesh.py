@@ -1,7 +1,5 @@
 """A simulated mesh whose members have had IPv4 addresses for a long time, and newcomers that draw the same numbers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from ipaddress import IPv4Interface
 from typing import Any

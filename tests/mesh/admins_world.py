@@ -1,7 +1,5 @@
 """A simulated mesh with several admins, whose members enforce rules. Each version of the rules opens one port."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network

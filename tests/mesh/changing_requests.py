@@ -3,8 +3,6 @@
 The requests are about the same few members, names and devices, so that they get in each other's way.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import MappingProxyType

@@ -5,8 +5,6 @@ After each event, all members that are up have to agree on which members there a
 certificate may run out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from random import Random

@@ -1,7 +1,5 @@
 """A simulated mesh with a phone, and who has a tunnel with the phone."""
 
-from __future__ import annotations
-
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import wireguard_text
 from tests.mesh.worlds import quick_mesh

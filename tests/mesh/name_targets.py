@@ -1,7 +1,5 @@
 """Finds the member to which a name leads."""
 
-from __future__ import annotations
-
 from scenarios.simulated.simulation import Host
 from smeg.dns.index import MeshNames
 

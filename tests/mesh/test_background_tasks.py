@@ -1,7 +1,5 @@
 """An error in work that nobody has asked for is a problem in `status`, and the mesh goes on."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.mesh.admin import invitations

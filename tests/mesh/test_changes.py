@@ -1,7 +1,5 @@
 """Changes on their way to the disk: what is undone, what is repeated, and in which order commands take effect."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.mesh.behaviours import Behaviours

@@ -1,7 +1,5 @@
 """Every command of the Mesh actor has a function, and a method is never called with another object than its own."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.mesh.admin.dns_records import DnsRecordCommands

@@ -1,7 +1,5 @@
 """Commands that reach one daemon together end as if they had come one after the other."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Sequence
 from random import Random

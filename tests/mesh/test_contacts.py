@@ -1,7 +1,5 @@
 """Contacts are saved rarely. A node that knows no member introduces itself to them, a few at a time."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

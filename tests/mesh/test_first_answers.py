@@ -1,7 +1,5 @@
 """`new-mesh` and `join-mesh` are answered only when the next request sees their result."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.membership.core import Membership

@@ -1,7 +1,5 @@
 """No name that a member takes for itself or a device redirects a command, or makes rules invalid."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Joining again: the new certificate has to be newer than the last one that this node had in the mesh."""
 
-from __future__ import annotations
-
 from itertools import count
 from random import Random
 

@@ -1,7 +1,5 @@
 """A node says when an offline member was last seen only if the node saw the member go."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.simulated.simulation import Host

@@ -1,7 +1,5 @@
 """A mesh goes on for years, whatever happens to its machines."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.mesh.long_life import Life

@@ -1,7 +1,5 @@
 """A node that has lost documents denies what the rules denied and admits nobody, until they are back or given up."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.crdt.repair import Repair

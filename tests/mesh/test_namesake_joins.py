@@ -1,7 +1,5 @@
 """A machine that takes a name seconds after its namesake does not get the name."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.simulated.simulation import World

@@ -1,7 +1,5 @@
 """Nodes join with a name that is taken, in virtual time: all members agree which node had it first."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.control.reports.shared.lookup import find_memberships

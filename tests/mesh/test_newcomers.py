@@ -1,7 +1,5 @@
 """Newcomers whose keys draw the IPv4 numbers of members join a simulated mesh."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.membership import repair_sessions

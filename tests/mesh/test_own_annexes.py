@@ -1,7 +1,5 @@
 """This node's own annexes: all members end up with exactly what it wants to publish, whatever it forgets in between."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import IPv6Network
 from random import Random

@@ -1,8 +1,6 @@
 """A reinstalled host is a new node with an old name: which of the two nodes the name means, and how the new one gets
 the old alias."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.simulated.simulation import Host, World

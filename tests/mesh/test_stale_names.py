@@ -1,7 +1,5 @@
 """The name of a former member does not mean the member whose id begins like it, not even after a restart."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.documents.addresses import node_id

@@ -1,7 +1,5 @@
 """A host at a token's place counts only when its certificates lead to the root key, and shows them only for a token."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.mesh.contact_attempts import JOIN_GIVE_UP_AFTER

@@ -1,8 +1,6 @@
 """Hosts whose clocks are wrong by years can join and come back after a restart. A message says how to set their
 clocks."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """Steps in the life of a token in a simulated mesh."""
 
-from __future__ import annotations
-
 from actors.membership.core import Membership
 from scenarios.simulated.simulation import Host, World
 from smeg.crdt.document_store import DocumentStore

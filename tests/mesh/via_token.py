@@ -1,7 +1,5 @@
 """A token that names a place at which peers are found."""
 
-from __future__ import annotations
-
 from actors.mesh.joining import JoinKeys
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key, x25519_public

@@ -1,7 +1,5 @@
 """Simulated meshes for the tests of this folder, what these tests ask their hosts, and a context without a world."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

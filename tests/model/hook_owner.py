@@ -1,7 +1,5 @@
 """Runs a hook to its end as the daemon does, for a test in which the owner of the hook exits afterwards."""
 
-from __future__ import annotations
-
 import time
 
 from smeg.edges.system.hook_run import HookRun

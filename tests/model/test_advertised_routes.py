@@ -1,7 +1,5 @@
 """Signed paths: everybody can check what a bridge passes on, and nothing in it can be left out or changed."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 
 import pytest

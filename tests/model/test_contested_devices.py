@@ -1,7 +1,5 @@
 """Of the peers that list a device or say that they serve it, only its first peer and its spare count."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

@@ -1,8 +1,6 @@
 """An admin evicts devices without a daemon: which evictions are valid, which device a name means, and that it is gone
 everywhere."""
 
-from __future__ import annotations
-
 import orjson
 import pytest
 from hypothesis import given

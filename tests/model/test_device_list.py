@@ -1,7 +1,5 @@
 """Devices without a daemon: which peers can admit them, what a peer cannot claim, and that all members reach them."""
 
-from __future__ import annotations
-
 import io
 import os
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """Devices get IPv4 addresses that no other device has, and the first holder keeps its own."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network
 from itertools import count
 from random import Random

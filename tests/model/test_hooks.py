@@ -1,7 +1,5 @@
 """Hooks are commands of the user that run when an interface is set up or removed. They may also fail or hang."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import time

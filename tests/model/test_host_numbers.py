@@ -1,7 +1,5 @@
 """The index of annexes and the IPv4 numbers that follow it agree with a scan of all annexes, after any changes."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The IPv4 addresses of members: every node computes the same ones, and nobody moves without need."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network, IPv6Network
 
 import pytest

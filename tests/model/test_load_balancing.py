@@ -1,7 +1,5 @@
 """How exits and bridges share the traffic that goes through them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from hashlib import blake2b
 from ipaddress import IPv6Address, IPv6Network, collapse_addresses

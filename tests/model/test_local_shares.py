@@ -1,7 +1,5 @@
 """`smeg-cli share` and `unshare` change the list of a node's shared networks, or refuse to."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The table of members: everything derived from it is the same, whatever changes led to it."""
 
-from __future__ import annotations
-
 from functools import cache
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """An id means its owner, whatever names there are."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """Shared networks: every node computes the same ranges, and two sites with the same network can both be reached."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network
 
 import orjson

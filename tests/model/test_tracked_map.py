@@ -1,7 +1,5 @@
 """The difference between any two versions of a map is found, however they descend from each other."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """The conditions that a path can meet. Each is a context manager, which yields the check for one kind of traffic."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

@@ -11,8 +11,6 @@
 | `office` | a machine in the shared subnet, the router of both peers, and a site on the internet |
 """
 
-from __future__ import annotations
-
 import select
 import sys
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Every kind of traffic moves a large file under every condition of its path."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack
 

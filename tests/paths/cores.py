@@ -1,7 +1,5 @@
 """The Paths cores of some nodes in virtual time. Their gossip always arrives."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterable
 from itertools import count

@@ -1,7 +1,5 @@
 """A random network in which one fault follows another, while some pairs of hosts exchange packets."""
 
-from __future__ import annotations
-
 from itertools import combinations
 from random import Random
 

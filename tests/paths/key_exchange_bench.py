@@ -1,7 +1,5 @@
 """Two members and the WireGuard tunnel between them, for tests of how their cores agree on preshared keys."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable
 from itertools import count

@@ -4,8 +4,6 @@ The oracle never looks at packets. From the kinds of two hosts it knows whether 
 a tunnel through. All other pairs use a relay or TCP: a host that reaches one peer reaches everybody.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from itertools import combinations, permutations, product

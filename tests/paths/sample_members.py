@@ -1,7 +1,5 @@
 """The peers and clients of a small mesh, for tests of the paths between them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 

@@ -1,7 +1,5 @@
 """Lets simulated hosts exchange packets."""
 
-from __future__ import annotations
-
 from scenarios.simulated.testbed import SimulatedTestbed
 
 STEP = 0.2

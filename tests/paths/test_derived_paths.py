@@ -1,7 +1,5 @@
 """Through which member a node reaches the others."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.documents.keys import NodeKey

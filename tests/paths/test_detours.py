@@ -1,8 +1,6 @@
 """Paths between peers whose tunnel does not answer: both ends use the same relay, and their tunnel again when it
 works."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 import pytest

@@ -1,7 +1,5 @@
 """Tunnels between members that cannot be dialled: either both ends use a direct tunnel, or neither does."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.paths.direct_paths import IDLE_TIMEOUT

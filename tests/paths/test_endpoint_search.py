@@ -1,7 +1,5 @@
 """A search finds an endpoint that answers, at a limited rate, and leaves a working tunnel alone."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from itertools import pairwise
 from math import inf

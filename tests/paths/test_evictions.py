@@ -1,7 +1,5 @@
 """An admin that evicts a member learns which others have applied the eviction: `smeg-cli evict --wait`."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """When the next daemon takes over an interface, it can still see there what two members have agreed on."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """A handshake initiation for a real WireGuard interface: the interface answers its peers, and nobody else."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

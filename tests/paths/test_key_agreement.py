@@ -1,7 +1,5 @@
 """The key of one exchange: both ends get the same one, and nobody else does. If ML-KEM is missing, that is reported."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from random import Random

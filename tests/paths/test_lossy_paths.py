@@ -1,7 +1,5 @@
 """`status` names a path that keeps losing packets. Ordinary events blame neither a path nor a relay's kernel."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.wireguard_device.measured_paths import ECHO_INTERVAL, ECHOES_AVERAGED

@@ -1,7 +1,5 @@
 """A tunnel that loses some packets does not count as silent, and a tunnel that loses all of them soon does."""
 
-from __future__ import annotations
-
 from math import inf
 from random import Random
 

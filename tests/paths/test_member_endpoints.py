@@ -2,8 +2,6 @@
 
 Endpoints that worked last are tried first, then those at hosts that gossip has reached, then all others."""
 
-from __future__ import annotations
-
 from functools import cache
 
 from hypothesis import given

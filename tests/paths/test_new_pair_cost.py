@@ -1,7 +1,5 @@
 """The work for a new pair of clients, in counts. `make bench` measures its CPU time."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import combinations
 

@@ -1,7 +1,5 @@
 """Two members that use a relay find out whether they reach each other directly."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from math import inf
 from random import Random

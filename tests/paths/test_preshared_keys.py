@@ -1,7 +1,5 @@
 """Preshared keys: both ends of a tunnel in use agree on one, and lost, repeated or late messages cost no packet."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

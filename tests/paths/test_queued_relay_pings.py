@@ -1,7 +1,5 @@
 """A relay whose pings wait behind this host's upload is not suspected while it delivers the data of other members."""
 
-from __future__ import annotations
-
 from math import inf
 
 import pytest

@@ -3,8 +3,6 @@
 The long tests try more networks. With `SMEG_NETWORKS=1000` they try 1000.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """The routing table for each route: the packets that carry the mesh are never routed into it."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address, IPv6Network
 
 from hypothesis import given

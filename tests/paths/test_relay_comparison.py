@@ -1,7 +1,5 @@
 """What a client finds when it compares its relay with its standby, over links that lose or delay echoes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from heapq import heappop, heappush
 from itertools import count

@@ -1,7 +1,5 @@
 """Handshakes through a relay are repeated quickly while packets wait, and not at all for a tunnel that nobody uses."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.simulated.wireguard import HandshakingInterface

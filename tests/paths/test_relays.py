@@ -1,8 +1,6 @@
 """The relays through which clients are reached. Packets are followed from device to device, by the longest matching
 prefixes of destination and source."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Mapping
 from ipaddress import IPv6Address, IPv6Network

@@ -1,7 +1,5 @@
 """Only traffic shows whether the other end still has a direct path: after a restart, and after a failure."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.runner.testbed import ResolvedAction

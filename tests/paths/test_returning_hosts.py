@@ -1,7 +1,5 @@
 """A host whose link comes back is reached again without waiting for a timer."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.runtime.address import ActorKind

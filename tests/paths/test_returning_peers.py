@@ -1,8 +1,6 @@
 """The tunnel to a peer that reboots falls silent. That is no reason for a detour or for TCP, unless it stays silent
 when the daemon of that peer is back. The same holds for an outage of this node's own link."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg import messages as m

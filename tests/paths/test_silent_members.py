@@ -1,7 +1,5 @@
 """A member that gets no answer from a client makes it restart the tunnel with its relay, but not too often."""
 
-from __future__ import annotations
-
 from actors.paths.silent_members import RESTART_INTERVAL
 from smeg import messages as m
 from smeg.documents.certificates import Role

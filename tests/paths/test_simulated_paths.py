@@ -1,8 +1,6 @@
 """Paths in the simulated world, in situations where the WireGuard device actor and the Paths actor have to work
 together."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

@@ -1,8 +1,6 @@
 """Nodes that UDP does not reach: a gossip connection carries one tunnel, and the member at its end relays to the
 others."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 import pytest

@@ -1,7 +1,5 @@
 """A node finds out whether UDP works at all, and with which members it works again."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

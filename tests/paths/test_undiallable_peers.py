@@ -1,7 +1,5 @@
 """Peers behind NAT, which stay peers because they have duties, get the same paths as clients do. In the simulator."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

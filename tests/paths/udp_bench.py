@@ -1,7 +1,5 @@
 """A node that tests whether UDP works."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from actors.wireguard_device.probing.udp_tests import UdpTests

@@ -1,7 +1,5 @@
 """Makes simulated members publish that they lack `NET_RAW`, so that they relay only by decrypting."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

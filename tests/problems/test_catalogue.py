@@ -1,7 +1,5 @@
 """Each code is declared once, and the catalogue alone decides how `status` shows it."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """An upgrade is not rolled back for a fault that the former version may not have checked for."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Sends probes from all machines at once, and compares their outcomes with what is expected."""
 
-from __future__ import annotations
-
 import json
 import os
 import select

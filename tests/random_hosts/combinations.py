@@ -1,7 +1,5 @@
 """The things that a host can combine. The first value of each is that of a plain member."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields
 from random import Random
 from typing import Literal, get_args, get_type_hints

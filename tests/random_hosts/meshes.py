@@ -1,7 +1,5 @@
 """The daemons of the small internet, and the commands that lead them from one combination to the next."""
 
-from __future__ import annotations
-
 import json
 import re
 from ipaddress import ip_address, ip_network

@@ -11,8 +11,6 @@ The container has private addresses. The desktop in the host's LAN has a private
 The client `user` is a program on the host that does not run as root.
 """
 
-from __future__ import annotations
-
 from ipaddress import ip_address, ip_network
 
 from smeg.util.replacing import replace

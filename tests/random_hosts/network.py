@@ -5,8 +5,6 @@ networks of the office. So the printer reaches the host without a tunnel, from a
 It routes the depot's networks, too, so a packet for them that misses the mesh gets an answer.
 """
 
-from __future__ import annotations
-
 import os
 from functools import partial
 from ipaddress import ip_interface

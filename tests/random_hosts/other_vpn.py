@@ -4,8 +4,6 @@ The provider is the host's router, and lets the host keep its public addresses. 
 VPN. The router drops the packets that the host sends beside the tunnel.
 """
 
-from __future__ import annotations
-
 from scenarios.real.hosts import Host, World
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
 from tests.helpers.wireguard_files import wg_quick_file

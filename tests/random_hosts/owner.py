@@ -1,7 +1,5 @@
 """The part of a combination that the host's owner sets up without smegmesh."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from scenarios.real.hosts import Host

@@ -1,7 +1,5 @@
 """The requests that are tried in every combination, as far as their machines and addresses exist."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from itertools import product
 from typing import NamedTuple

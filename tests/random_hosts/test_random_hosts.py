@@ -1,8 +1,6 @@
 """Real packets agree with the model, in one combination after another. `docs/internals/testing.md` says how to run
 more."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """WireGuard's packets between a few members, and the relays between these members."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from actors.relay.table import RelayTable

@@ -1,7 +1,5 @@
 """A relay with a port into which a test puts packets."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from random import Random
 

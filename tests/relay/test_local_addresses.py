@@ -1,7 +1,5 @@
 """A relay with several addresses sends from the one at which the receiver's packets arrive."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.relay.endpoints import REFRESH_FOR_UNKNOWN_SOURCE

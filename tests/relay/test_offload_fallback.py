@@ -1,7 +1,5 @@
 """A relay whose kernel loses offloaded packets forwards them itself, and says so only if the kernel keeps failing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import count, pairwise
 

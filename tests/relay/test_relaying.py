@@ -1,7 +1,5 @@
 """A relay passes on the packets of WireGuard tunnels between members, and nothing else."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

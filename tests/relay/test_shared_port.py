@@ -1,7 +1,5 @@
 """The relay beside an interface follows its port, and the endpoints of its peers."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.relay.core import OFFLOAD_PAUSE_FACTOR

@@ -4,8 +4,6 @@ machine that has left, and a sign-on policy with the keys for devices.
 The daemons run in the simulated world, with real state folders.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Compares what today's commands answer with what those of a release have answered."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

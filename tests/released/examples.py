@@ -1,7 +1,5 @@
 """The examples of the Python API in docs/reference/api.md."""
 
-from __future__ import annotations
-
 import ast
 import re
 import shutil

@@ -5,8 +5,6 @@ spare, and `laptop` uses the exit. `two` is configured by variables, has joined 
 `job` is ephemeral, and `gone` has been forgotten. Their token names the place of `two`, and not its key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """State folders as JSON: the content of each file as hexadecimal text, by its path."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

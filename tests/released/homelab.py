@@ -5,8 +5,6 @@ with exceptions, and has a webhook that knows of the outages of `git` and `visit
 `priya`, for whom the admin has also added a `phone` at `web`.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

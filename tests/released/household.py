@@ -7,8 +7,6 @@ has accepted only `example.org`. It has three devices with `two` as their spare:
 disabled, and `laptop` has all options.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

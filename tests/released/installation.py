@@ -4,8 +4,6 @@ The laptop has installed the tar file, and adds the server `web` over ssh. The s
 its own user, and has accepted an outside domain.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.machines.bed import Bed

@@ -3,8 +3,6 @@
 That takes days, so the daemons run in the simulated world, with real state folders.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -3,8 +3,6 @@
 The code and the tests number the releases. Users see only the versions, which `VERSIONS` gives.
 """
 
-from __future__ import annotations
-
 import json
 import lzma
 from pathlib import Path

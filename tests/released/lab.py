@@ -4,8 +4,6 @@
 topic of a manifest. `two` has chosen its IPv4 address. `three` has been evicted.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from typing import Any

@@ -6,8 +6,6 @@ The hosts may have different versions.
 clients, `phone` and `tablet`, are connected to `three` in `home`, and `five` has been evicted from both.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -7,8 +7,6 @@ The hosts may have different versions.
 no member: it plays a printer in the office, and the internet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Brings the programs of a release back from the history of the repository."""
 
-from __future__ import annotations
-
 import compileall
 import subprocess
 import sys

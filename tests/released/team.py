@@ -4,8 +4,6 @@
 has an expiry, and has lost the right to be an exit node.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack
 from pathlib import Path

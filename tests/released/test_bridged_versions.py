@@ -1,8 +1,6 @@
 """Daemons of the newest release and of today work together in two bridged meshes, with real WireGuard. Then the old
 ones are upgraded. The tests build on each other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import partial
 

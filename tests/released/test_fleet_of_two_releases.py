@@ -1,8 +1,6 @@
 """Daemons of the newest release and of today work together with what `fleet.py` makes. Then the
 old ones are upgraded."""
 
-from __future__ import annotations
-
 import signal
 from pathlib import Path
 

@@ -1,8 +1,6 @@
 """Today's program understands the devices, ephemeral members, tallies, places, new names and kernel settings that a
 release has stored. Releases have these since release 4; `fleet.py` and `jobs.py` make them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 

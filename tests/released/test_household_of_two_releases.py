@@ -1,8 +1,6 @@
 """Daemons of the newest release and of today work together with what `household.py` makes. Then the
 old daemon is upgraded."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

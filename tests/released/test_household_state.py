@@ -1,8 +1,6 @@
 """Today's program understands the DNS records, accepted domains, and disabled and renewed devices that a release has
 stored. Releases have these since release 5; `household.py` makes them. The tests build on each other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

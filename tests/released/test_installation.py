@@ -2,8 +2,6 @@
 these since release 5; `installation.py` makes them. `tests/machines/test_upgrade_of_release.py` upgrades such machines.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import shlex

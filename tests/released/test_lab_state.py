@@ -1,8 +1,6 @@
 """Today's program understands the manifests, accepted losses and chosen IPv4 addresses that a release has stored.
 Releases have these since release 7; `lab.py` makes them."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Mapping
 from contextlib import closing

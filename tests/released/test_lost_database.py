@@ -1,7 +1,5 @@
 """A node gets its lost documents back from a member of the newest release."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -4,8 +4,6 @@ and an exit. Then the old ones are upgraded, and today's daemons take over what 
 The tests build on each other.
 """
 
-from __future__ import annotations
-
 import signal
 import sys
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Nothing that a release has left in a state folder is taken for damage."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import closing

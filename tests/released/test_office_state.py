@@ -1,8 +1,6 @@
 """Today's program understands the rules, tags, shared networks, exits and IPv4 settings that a release has stored, and
 removes the tables that it has left in the kernel. Releases have these since release 3; `office.py` makes them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A test that needs the code of a release is left out where the sources have no history."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The newest release takes the documents with which tokens are retired, and finds the same members and tags."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

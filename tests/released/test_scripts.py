@@ -1,8 +1,6 @@
 """Today's program passes every scenario script of the library, in today's version and in that of each release. Only
 those with `speaks: release-3` are refused."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

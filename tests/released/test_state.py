@@ -1,8 +1,6 @@
 """Today's program reads the state folders of each release without losing anything, and the meshes in them work
 again."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any

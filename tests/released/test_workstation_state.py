@@ -1,8 +1,6 @@
 """Today's program understands what a release has stored for `down`, web sign-ins, short codes and split DNS. Releases
 have these since release 6; `workstation.py` makes them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

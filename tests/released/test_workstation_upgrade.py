@@ -1,7 +1,5 @@
 """Machines with a release that are down, signed in, or between a short code and the join go on after an upgrade."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

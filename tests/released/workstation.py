@@ -6,8 +6,6 @@ The daemons are those that `up` starts, with the default folders.
 and ends up down. `newcomer` has exchanged a short code, but a firewall has kept it from joining.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Mapping

@@ -8,8 +8,6 @@ release's commit, which `kept.py` names, extend that copy by what the release ne
 A file must never lose anything. If it exists, only its missing parts are added.
 """
 
-from __future__ import annotations
-
 import json
 import lzma
 import subprocess

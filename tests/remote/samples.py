@@ -1,7 +1,5 @@
 """Manifests, tar files, surveys and an own installation, for the tests of `add` and `upgrade`."""
 
-from __future__ import annotations
-
 import io
 import sys
 import tarfile

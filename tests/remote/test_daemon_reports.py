@@ -1,7 +1,5 @@
 """`add` reports the problems and notes of the two daemons."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from hypothesis import given

@@ -1,7 +1,5 @@
 """What `add` and `upgrade` decide before they change a machine. `tests/machines/` runs both commands."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Sending the sources. `ssh` is a script that runs its command on this machine, and each test writes the sources."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack, closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """When `upgrade` confirms a new version, and when it goes back. The member and the clock are simulated."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from contextlib import closing
 from dataclasses import dataclass, field

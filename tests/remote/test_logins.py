@@ -1,7 +1,5 @@
 """Logins at a real sshd. The loopback address of IPv6 stands for the member's address in the mesh."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from ipaddress import IPv6Address

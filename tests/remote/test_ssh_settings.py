@@ -1,7 +1,5 @@
 """A typed destination and `~/.ssh/config` lead to the right settings of ssh."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

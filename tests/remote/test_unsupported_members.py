@@ -1,7 +1,5 @@
 """`upgrade --all` takes members with an unsupported version first, and says what to do about those that it misses."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Meshes whose members offer and use exit nodes."""
 
-from __future__ import annotations
-
 from smeg import messages as m
 from smeg.config.configuration import parse
 from smeg.documents.addresses import node_id

@@ -1,7 +1,5 @@
 """A node chooses only exit nodes that the access rules allow, and says so if none is left."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.control.reports.routes.denied_exits import present_denials, require_allowed_exit

@@ -1,7 +1,5 @@
 """A name in `exitUse` chooses one exit node, or none."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.config.configuration import parse

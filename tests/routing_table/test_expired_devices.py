@@ -1,7 +1,5 @@
 """An expired device gets no route. Behind a peer that may ignore the expiry, its address is also blocked."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg import messages as m

@@ -1,7 +1,5 @@
 """Mistakes that other routing software has made: each test shows that one of them is not made here."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import IPv6Network
 

@@ -1,7 +1,5 @@
 """A member whose daemon is down keeps its routes, unless its tunnel falls silent."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 
 import pytest

@@ -1,7 +1,5 @@
 """The routes to networks behind nodes and to exits, with real certificates: permissions, load sharing and filters."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv6Network
 

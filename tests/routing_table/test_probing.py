@@ -1,7 +1,5 @@
 """An exit offers the networks behind it only while its uplink works. A failure is noticed soon, a recovery slowly."""
 
-from __future__ import annotations
-
 import socket
 from ipaddress import IPv6Network
 

@@ -1,7 +1,5 @@
 """A node that has no tunnels in a mesh attracts no traffic from or for that mesh, so that others take over."""
 
-from __future__ import annotations
-
 from smeg.documents.addresses import overlay_prefix
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.settings.enforced_rules import LABEL, encode_report

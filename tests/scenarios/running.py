@@ -1,7 +1,5 @@
 """Runs scripts in the simulated world, directly or by `smeg-scenario`, and picks verdicts from the result."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 python -m tests.scenarios.schema >docs/scenario.schema.json
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from typing import Any, Literal, get_args, get_origin

@@ -1,7 +1,5 @@
 """Scripts that several tests use."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

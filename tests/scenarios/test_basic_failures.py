@@ -1,7 +1,5 @@
 """A simulated mesh recovers from the basic kinds of failure. These tests belong to `make test` despite their cost."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.runner.run_record import Run

@@ -1,7 +1,5 @@
 """The largest count that one choice gets by chance alone, compared with all possible outcomes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import product
 

@@ -1,7 +1,5 @@
 """The demonstration with tunnels, and on a machine that allows no namespaces."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,8 +1,6 @@
 """How soon all members of a mesh know what has happened, and that they think nobody else dead meanwhile. The times are
 virtual, so they hold on any machine."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.runner.scenario_runner import ScenarioRunner

@@ -1,7 +1,5 @@
 """The truth about the hosts of a scenario: which of them others may think dead, and which they should."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

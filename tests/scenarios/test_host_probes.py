@@ -1,7 +1,5 @@
 """The kernel of a simulated host answers host probes while it has its interface, however tunnels are simulated."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.runner.testbed import ResolvedAction

@@ -1,7 +1,5 @@
 """Hosts as namespaces: what they share, what is private to each, and that they leave nothing behind."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """`make bench` prints the figures of a part as a table."""
 
-from __future__ import annotations
-
 import re
 from math import inf
 

@@ -1,7 +1,5 @@
 """Networks of the simulated world: which UDP packets pass NATs and firewalls, and over which path hosts talk."""
 
-from __future__ import annotations
-
 from scenarios.simulated.internet import MAPPING_TIMEOUT, Firewall, Internet, Nat, Site
 from scenarios.simulated.wireguard_over_tcp import TcpTunnelTable
 from smeg.documents.endpoints import Endpoint

@@ -1,8 +1,6 @@
 """A mesh that is made at once is equal to one that was formed by joins: it has the same members and verdicts, and no
 node has to ask for anything."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """Simulated hosts whose work takes time: how actors share a processor, and where messages wait."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.gossip.edges.base_transport import Inbound

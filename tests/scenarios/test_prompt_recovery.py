@@ -1,7 +1,5 @@
 """No timer outlasts the news: recovery begins when a node learns of a change, and not when a backoff ends."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.runner.run_record import Run

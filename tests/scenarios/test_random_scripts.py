@@ -1,8 +1,6 @@
 """Scripts that are drawn at random, and scripts that are written to text: each reads the same again, and the simulated
 world can run every drawn script."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

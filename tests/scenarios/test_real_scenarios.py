@@ -1,8 +1,6 @@
 """Scenarios that run with real daemons in network namespaces, and the parts of this world that need no
 namespaces."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """Clients leave a bad relay, and only that: whole daemons over simulated links that lose and delay packets."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

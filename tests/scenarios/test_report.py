@@ -1,7 +1,5 @@
 """The report of a run: a browser shows what happened, and the page loads nothing else."""
 
-from __future__ import annotations
-
 import zlib
 from base64 import b64decode
 from pathlib import Path

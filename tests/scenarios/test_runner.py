@@ -1,7 +1,5 @@
 """The command that runs scripts finds mistakes before it runs anything, and loses no result of a run."""
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

@@ -1,8 +1,6 @@
 """Scenarios as they run: events happen at the right times, verdicts are true, and a run can be repeated
 exactly."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

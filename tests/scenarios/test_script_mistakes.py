@@ -1,7 +1,5 @@
 """Each mistake in a script is reported with its line, and with what was expected."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

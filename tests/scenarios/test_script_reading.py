@@ -1,7 +1,5 @@
 """Scripts of scenarios: what a person may write, and that any text gives a script or clear mistakes."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from textwrap import indent

@@ -1,7 +1,5 @@
 """The schema of scripts: an editor that uses it judges a script as the reader does."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import jsonschema_rs

@@ -1,8 +1,6 @@
 """Shrinking: the smaller run fails in the same way as the whole one, needs all of its events, and is found with a
 limited number of runs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from pathlib import Path
 

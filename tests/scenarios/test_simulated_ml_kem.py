@@ -1,7 +1,5 @@
 """Simulated hosts agree on keys as real ones do, and on the same keys whenever a run is repeated."""
 
-from __future__ import annotations
-
 from random import Random
 
 from actors.paths.key_agreement import Parties, accept, complete, offer

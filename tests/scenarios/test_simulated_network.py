@@ -1,8 +1,6 @@
 """The simulated network by itself: which messages get from one station to another, when they arrive, and how verbs
 change this."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

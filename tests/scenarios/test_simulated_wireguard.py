@@ -1,7 +1,5 @@
 """The simulated WireGuard with packets that take time: sessions, packets that wait, and handshakes that cross."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.runtime.virtual import VirtualRuntime

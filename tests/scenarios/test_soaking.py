@@ -1,7 +1,5 @@
 """Soaking: the seed determines what is run, failures are kept, and a later run goes on where the last one ended."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections import Counter

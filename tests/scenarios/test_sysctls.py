@@ -1,7 +1,5 @@
 """A host has the same sysctls on every machine. `make test-kernel` also runs this on a guest that has other ones."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Traffic in the simulator: tunnel packets have latency and loss, and the checks measure them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

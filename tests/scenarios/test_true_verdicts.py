@@ -1,7 +1,5 @@
 """Verdicts are about the right event, about hosts that exist, and about facts that can be known."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

@@ -1,8 +1,6 @@
 """Packets between simulated hosts go where WireGuard would send them: to an endpoint of the peer, or to the address
 from which the peer has sent something."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

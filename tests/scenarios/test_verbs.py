@@ -1,7 +1,5 @@
 """The effects of verbs in the simulated world, alone and in combination."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -10,8 +10,6 @@
 | `job` | now and then an ephemeral member, each time with new keys and another name |
 """
 
-from __future__ import annotations
-
 from itertools import count
 from typing import Any
 

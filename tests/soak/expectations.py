@@ -1,7 +1,5 @@
 """The requests that the company's machines send, and which of them are allowed."""
 
-from __future__ import annotations
-
 import re
 from itertools import product
 

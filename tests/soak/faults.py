@@ -1,7 +1,5 @@
 """The everyday faults. Each returns when its cause is over and all daemons run. Then the mesh has to heal."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Callable, Iterator, Sequence

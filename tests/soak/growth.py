@@ -1,7 +1,5 @@
 """Tells figures that keep growing from those that warm up, jump once, or go up and down."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from statistics import median
 

@@ -4,8 +4,6 @@ The underlay of the world stands for the internet. The servers and the routers o
 is `web`: their gateway, their DNS server, and a site with public addresses. `desktop` is behind `office`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

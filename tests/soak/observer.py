@@ -4,8 +4,6 @@ A forbidden request that arrives fails the test at once. A request that a comman
 until the mesh has healed for the first time, because the command takes a moment to reach all members.
 """
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """Measures what a daemon holds. Everything is read from `/proc`, so measuring starts no process and wakes no daemon."""
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """One run: the company, its faults, and the checks after each of them."""
 
-from __future__ import annotations
-
 import re
 import time
 

@@ -1,7 +1,5 @@
 """The story of a run. Each line is printed at once, so a run that is cut short has told everything until then."""
 
-from __future__ import annotations
-
 import time
 from datetime import timedelta
 

@@ -1,8 +1,6 @@
 """Two daemons live for a day, and do not keep growing. This is meant for the quick clock: see
 `docs/internals/testing.md`."""
 
-from __future__ import annotations
-
 import os
 import time
 

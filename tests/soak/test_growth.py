@@ -1,7 +1,5 @@
 """The judgement of growth, on made-up series of 200 samples with an allowance of 1."""
 
-from __future__ import annotations
-
 from math import exp
 from random import Random
 

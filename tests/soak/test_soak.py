@@ -1,7 +1,5 @@
 """The mesh heals after each fault, lets nothing forbidden pass, and does not grow. See `docs/internals/testing.md`."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

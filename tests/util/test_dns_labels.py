@@ -1,7 +1,5 @@
 """Names in any script are stored as DNS labels, and shown to people in their own script."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

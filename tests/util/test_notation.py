@@ -1,7 +1,5 @@
 """All accepted notations with their values, and refused ones with the error message."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import suppress

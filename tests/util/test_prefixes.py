@@ -1,7 +1,5 @@
 """A `Prefix` remembers its hash and order, but otherwise behaves exactly like an `IPv6Network`."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 
 from hypothesis import given

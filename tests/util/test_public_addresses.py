@@ -1,7 +1,5 @@
 """`is_public` gives the same answers with every version of Python."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.util.public_addresses import is_public

@@ -1,7 +1,5 @@
 """A core is woken for every time that it has asked for, and never later."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

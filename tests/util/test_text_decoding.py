@@ -1,7 +1,5 @@
 """Text is read in every Unicode encoding in which editors save it. For other text, a message says what is wrong."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The manual names the same ports as the messages."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The encoding of gossip payloads, and whole membership cores that exchange them over an unreliable network."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from random import Random

@@ -1,7 +1,5 @@
 """A mesh in which anything may change at random, and one member that plans its interface."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from ipaddress import IPv6Network
 from random import Random

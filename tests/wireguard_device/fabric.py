@@ -1,8 +1,6 @@
 """Simulated packets on their way through WireGuard devices. The longest matching prefix decides which peer gets a
 packet, and from which peer a source address is accepted."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import IPv6Address
 

@@ -1,7 +1,5 @@
 """The desired state of a device follows from members, liveness and routes, and gives each prefix to one peer."""
 
-from __future__ import annotations
-
 from functools import cache
 from ipaddress import IPv6Interface, IPv6Network
 

@@ -1,7 +1,5 @@
 """The IPv4 address of a device takes the tunnel of its IPv6 address, and no other."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network
 
 from smeg.documents.addresses import host_prefix, overlay_address

@@ -1,7 +1,5 @@
 """A disabled device has allowed IPs only while the host confines it."""
 
-from __future__ import annotations
-
 from actors.wireguard_device.disabled_devices import DisabledDevices
 from smeg import messages as m
 

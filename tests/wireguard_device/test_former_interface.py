@@ -1,7 +1,5 @@
 """A failure of the interface with a node's former key is shown, and retried until it works."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 
 from actors.wireguard_device.former_interface import FormerInterface

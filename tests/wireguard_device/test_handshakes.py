@@ -1,7 +1,5 @@
 """The tunnels in which WireGuard would not find the planned path by itself."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from actors.wireguard_device.drift import drifted_to_relay, former_keys_at_stale_relays

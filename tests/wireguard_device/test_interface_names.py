@@ -1,7 +1,5 @@
 """Names of interfaces: people can tell them apart, and they fit into the bytes that Linux allows."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

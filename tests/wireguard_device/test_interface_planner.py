@@ -1,8 +1,6 @@
 """If the first endpoint that a member names is dead, the member is looked for at the endpoint that answered last, also
 after a reboot."""
 
-from __future__ import annotations
-
 from actors.wireguard_device.interface_planner import InterfacePlanner
 from scenarios.simulated.fakes import LiteralUnderlay
 from smeg import messages as m

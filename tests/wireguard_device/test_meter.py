@@ -1,7 +1,5 @@
 """Measurements by echoes: the largest packet that gets through, the round-trip time, and the loss."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import groupby
 from random import Random

@@ -1,8 +1,6 @@
 """The plan for a device: it leads to the desired state, does nothing twice, and never lets WireGuard silently take a
 prefix from a peer."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import IPv6Interface, IPv6Network
 from itertools import chain

@@ -1,7 +1,5 @@
 """A change is planned only for the members that it concerns, and the interface is still what a full plan gives."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.documents.certificates import Role

@@ -1,7 +1,5 @@
 """Routes to or through a member take only smaller packets if the path to that member does."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network, IPv6Address, IPv6Network
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """No tunnel accepts a guest's packets before the table for her is loaded, and all other packets keep their tunnels."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address, IPv6Network
 
 import pytest

@@ -1,7 +1,5 @@
 """Only a working tunnel over UDP shows that a node can send UDP."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.wireguard_device.reports import udp_reach

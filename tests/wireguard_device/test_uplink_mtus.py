@@ -1,7 +1,5 @@
 """The MTU of a path follows that of the host's route to the tunnel's endpoint."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

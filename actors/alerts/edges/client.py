@@ -4,8 +4,6 @@ No error repeats what the server has sent, because that may quote the URL. Redir
 not used: its errors quote the path, and its timeout applies to each read, so a server could trickle bytes forever.
 """
 
-from __future__ import annotations
-
 import re
 import socket
 import ssl

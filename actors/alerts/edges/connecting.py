@@ -4,8 +4,6 @@ It takes the route of any program on this host, so it reaches members and shared
 Only with `--direct` does what the kill switch blocks go over the underlay: the exit node may be the member that failed.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Limits each local user's connections to the control socket, because libzmq aborts when descriptors run out."""
 
-from __future__ import annotations
-
 import os
 import socket
 from contextlib import suppress

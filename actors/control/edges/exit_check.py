@@ -5,8 +5,6 @@ shows whether an exit node is in use. Then a thread sends DNS queries through it
 `wall` is the Unix time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from threading import BoundedSemaphore, Thread
 

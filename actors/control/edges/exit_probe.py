@@ -9,8 +9,6 @@
 Sockets for the exit node have its fwmark (`EXIT_MARK`) and are bound to the mesh interface, so nothing leaks.
 """
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Collection

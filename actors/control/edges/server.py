@@ -7,8 +7,6 @@ File permissions decide who can connect (`control_file.py`). Peer credentials ar
   `VIEWERS` may run only read-only commands.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import select

@@ -3,8 +3,6 @@
 They run one at a time, because each busy thread takes a share of the interpreter from the heartbeats.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from threading import Lock, Thread
 

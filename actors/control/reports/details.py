@@ -1,7 +1,5 @@
 """Builds the response to `show` and `ip`: everything that this node knows about one member, device or DNS record."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address
 
 from actors.control.reports.members.rows import device_rows, member_rows

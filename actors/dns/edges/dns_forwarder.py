@@ -8,8 +8,6 @@ truncated response, the client itself retries over TCP. Sockets normally have no
 node if this host uses one. Queries for the exit node or for split DNS servers are bound to the mesh interface.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import select

@@ -4,8 +4,6 @@ Clients are filtered by source address. Binding to a mesh address is not enough:
 on the same link could reach that address.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The dual-stack UDP and TCP sockets are bound to an interface, not to an address.
 reach them, even without a firewall, and they cover addresses added later. They never block or parse messages.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 from collections import Counter

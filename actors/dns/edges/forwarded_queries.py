@@ -4,8 +4,6 @@ They go to the domain's own DNS server, or to the host's upstream servers. A `Sc
 some domains, as in systemd-resolved. A domain is "accepted" once the host's owner has let a mesh serve it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from functools import partial

@@ -5,8 +5,6 @@ The file is edited in place, because in a container or sandbox it is a bind moun
 name lookup of the host waits for the lease, so the new contents are computed first, and then compared and swapped.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections.abc import Iterable, Iterator

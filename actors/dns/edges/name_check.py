@@ -3,8 +3,6 @@
 Lookups run on a thread, one at a time. `ResolverChecks` schedules them.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable, Collection, Mapping
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network

@@ -7,8 +7,6 @@ It may include *external* domains outside the mesh's zone, and is retried withou
 While a registration would disable resolved's `FallbackDNS=` servers (`resolved_fallback.py`), it is reverted instead.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import time

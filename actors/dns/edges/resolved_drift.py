@@ -3,8 +3,6 @@
 systemd-networkd does that when it restarts, if one of its files matches the interface. So does `resolvectl revert`.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor

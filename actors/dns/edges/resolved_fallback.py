@@ -4,8 +4,6 @@ resolved uses `FallbackDNS=` only while it knows no other server. Before version
 that serves only a few domains, as a mesh's does.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Collection

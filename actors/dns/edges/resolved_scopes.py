@@ -6,8 +6,6 @@ file). The *manager* is resolved's main D-Bus object.
 The `resolv.conf` that resolved writes is not enough: it lacks ports and routing domains.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Collection, Iterable
 from ipaddress import ip_address

@@ -3,8 +3,6 @@
 A label may already mean something else, so the host's resolver is asked about each one. `ShortNameOwners` decides.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from ipaddress import ip_network
 from pathlib import Path

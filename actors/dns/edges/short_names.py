@@ -4,8 +4,6 @@ For example, `mail` collides if the search domain is example.com and mail.exampl
 looked up, so the results never include the single-label names that this daemon itself serves.
 """
 
-from __future__ import annotations
-
 import secrets
 import socket
 import time

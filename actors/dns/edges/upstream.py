@@ -4,8 +4,6 @@ Such a query must go where the resolver would have sent it without smegmesh. If 
 The query must not go back to the resolver, which would loop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from ipaddress import ip_address

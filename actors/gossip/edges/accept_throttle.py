@@ -5,8 +5,6 @@ after too many in one period, the kernel ignores new ones from that source (IPv4
 connections are not affected, and TCP repeats a dropped SYN after a second.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from ipaddress import ip_network

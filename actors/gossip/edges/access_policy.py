@@ -1,7 +1,5 @@
 """Decides which CURVE keys may connect, once a handshake has proven them. `message_filter.py` checks each message."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 from smeg.util.rate_limits import TokenBucket

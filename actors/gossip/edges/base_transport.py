@@ -3,8 +3,6 @@
 `transport.py` adds the real sockets, and the simulator its own.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Container, Iterable
 

@@ -4,8 +4,6 @@ replies `CaughtUp` once it has sent its backlog and read from every connection.
 The sockets of an overloaded node are never empty. But reading is round-robin, so N reads cover N connections.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 from msgspec import Struct

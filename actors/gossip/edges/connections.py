@@ -11,8 +11,6 @@ that does not read. `curve` is a public CURVE key (ZeroMQ's). A *chunk* is a pie
 libzmq delivers it. A *key query* asks for this node's public key, in place of a handshake.
 """
 
-from __future__ import annotations
-
 import math
 from collections import OrderedDict
 from collections.abc import Collection, Container, Iterator, Sequence

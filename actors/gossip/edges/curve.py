@@ -8,8 +8,6 @@ Where libzmq 4.3.5 differs from the RFCs, this follows libzmq, because the wire 
 without the command flag, and bit 1 of its encrypted flags marks a ZMTP command such as PING.
 """
 
-from __future__ import annotations
-
 import os
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence

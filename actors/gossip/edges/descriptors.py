@@ -4,8 +4,6 @@ libzmq owns the descriptors of inbound connections, and may have closed or reuse
 result for "unknown", and only socket calls are used, which fail on any other kind of descriptor.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -7,8 +7,6 @@ member's mesh address shows whether its firewall allows traffic from the tunnel.
 Only *proven* endpoints are dialled: those at the address from which the member connects (`proven_endpoints.py`).
 """
 
-from __future__ import annotations
-
 import os
 import select
 import socket

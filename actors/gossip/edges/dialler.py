@@ -4,8 +4,6 @@ Each attempt is one `Link`. After the handshake it sends a hello, and the connec
 answered. A *target* is a node that is dialled, and `curve` is its public CURVE key (ZeroMQ's transport key).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 from random import Random
 

@@ -1,7 +1,5 @@
 """Defines the connection events of the ZeroMQ transport. `curve` is a node's public key for its encryption, CURVE."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from msgspec import Struct

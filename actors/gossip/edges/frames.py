@@ -4,8 +4,6 @@ The hello that opens a connection and its answer are internal to the transport, 
 no payload. The answer contains the source address of the hello.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

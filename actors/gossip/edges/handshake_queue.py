@@ -1,7 +1,5 @@
 """Orders the handshakes that wait for the CPU. Source addresses take turns, so a flood delays only its own source."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Hashable
 

@@ -8,8 +8,6 @@ A *brief* datagram omits a body that equals the previous one. The tag still cove
 receiver has the same one.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable
 from functools import lru_cache

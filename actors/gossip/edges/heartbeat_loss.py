@@ -4,8 +4,6 @@ A member pings after a missed heartbeat. But the heartbeat may just have been se
 would only add load. So a ping counts only if a datagram left on time since the previous ping. Times are monotonic.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from smeg.model.timeouts import MISSED_AFTER, member_timeout

@@ -6,8 +6,6 @@
 - The *return* socket has an ephemeral port too. It opens a NAT mapping, and receives a peer's datagrams through it.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Sends and receives heartbeats as authenticated UDP datagrams. A `curve` is a node's public key in ZeroMQ."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

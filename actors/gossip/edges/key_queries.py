@@ -7,8 +7,6 @@ The answer has one NaCl secretbox per mesh, keyed by the mesh id, so only caller
 authenticated: `actors/mesh/bootstrap_search.py` then requests the key's certificates. See `docs/internals/formats.md`.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

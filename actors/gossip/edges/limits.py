@@ -1,7 +1,5 @@
 """Defines the connection limits, rate limits and timeouts of the gossip transport (ZeroMQ with CURVE encryption)."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from smeg.model.tunnels.round_trip import RoundTrip

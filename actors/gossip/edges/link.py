@@ -1,7 +1,5 @@
 """Runs one outbound gossip connection: a non-blocking TCP socket, and the client's side of `curve.py`."""
 
-from __future__ import annotations
-
 import errno
 import select
 import socket

@@ -3,8 +3,6 @@
 When file descriptors run out, libzmq would busy-loop on accept(2), so the socket is unbound for a moment.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

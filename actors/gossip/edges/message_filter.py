@@ -5,8 +5,6 @@ Drop counters and errors call a non-member a guest or stranger.
 A hello is the dialler's first message after the handshake. Its answer establishes the connection.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 from actors.gossip.edges.access_policy import AccessPolicy

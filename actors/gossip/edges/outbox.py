@@ -3,8 +3,6 @@
 A `curve` is a node's CurveZMQ public key. Times are monotonic seconds.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from actors.gossip.edges.base_transport import BaseTransport

@@ -1,7 +1,5 @@
 """Tracks this host's addresses: the local ones, and the public one that other members observe (as in STUN)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv6Network, ip_address
 from random import Random

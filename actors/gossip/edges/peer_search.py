@@ -3,8 +3,6 @@
 It reports the last result at each endpoint, from which `status` diagnoses the cause. Suspend or roaming clears them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from msgspec import Struct, field

@@ -8,8 +8,6 @@ A host behind 1:1 NAT or port forwarding does not know its public address. It is
 ports that it publishes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 

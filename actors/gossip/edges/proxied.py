@@ -5,8 +5,6 @@ background, after a direct attempt has failed. If the test succeeds, the next at
 no direct attempt.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import socket

@@ -1,7 +1,5 @@
 """Rate-limits the bytes exchanged with each member. Gossip and WireGuard over TCP have separate token buckets."""
 
-from __future__ import annotations
-
 from actors.gossip.edges.limits import Limits
 from smeg.messages import Channel
 from smeg.util.rate_limits import TokenBuckets

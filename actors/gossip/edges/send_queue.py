@@ -5,8 +5,6 @@ first, then clients with a message to few receivers, then clients that wait only
 is guaranteed a share of every batch, and so are non-members.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ An outbound connection is preferred to an inbound one. Sending never blocks: a m
 and counted by reason.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from enum import StrEnum

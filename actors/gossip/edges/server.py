@@ -5,8 +5,6 @@ connection, and then stops reading, so a slow reader slows the sender. Chunks of
 own, because they need public-key operations and may be anybody's.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Container, Iterator, Sequence
 

@@ -4,8 +4,6 @@ A ZeroMQ socket's descriptor is edge-triggered, and any operation on the socket 
 operation, the socket must be checked until it is found empty. zmq_poll would check every socket on every call.
 """
 
-from __future__ import annotations
-
 import select
 from collections.abc import Iterable
 

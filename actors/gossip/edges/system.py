@@ -1,7 +1,5 @@
 """Lists all I/O of the Gossip actor, which gets it as an argument. So the simulator can run the actor."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Container
 from functools import partial
 from random import Random

@@ -1,7 +1,5 @@
 """Holds the dialler's state for each remote node (`Target`) and connection attempt, and computes their deadlines."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address, ip_address
 
 from msgspec import Struct

@@ -7,8 +7,6 @@ belongs to. It never reads a payload, never blocks, and is not thread-safe.
 A hello is the dialler's first message. Its answer establishes the connection, and reports the dialler's address.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections import Counter

@@ -16,8 +16,6 @@ One datagram serves all meshes that two nodes share. A *brief* datagram omits un
 announces support for brief datagrams along with its offer.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable

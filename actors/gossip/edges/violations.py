@@ -1,7 +1,5 @@
 """Names the members that have broken the gossip protocol. A `curve` is a node's CurveZMQ public key."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from actors.gossip.edges.events import ProtocolViolated

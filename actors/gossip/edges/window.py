@@ -8,8 +8,6 @@ in flight are also limited, to `MAX_BURST` plus those that were recently acknowl
 round trip, as in TCP's slow start.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from math import inf
 

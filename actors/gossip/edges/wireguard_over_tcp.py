@@ -9,8 +9,6 @@ node is the *responder*. WireGuard roams to the source of the latest packet, so 
 on TCP forever. So a responder flags its acknowledgements, and closes its proxy if it receives that flag.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 import struct

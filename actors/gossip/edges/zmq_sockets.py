@@ -1,7 +1,5 @@
 """Creates the ZeroMQ socket that accepts gossip connections."""
 
-from __future__ import annotations
-
 import zmq
 
 from actors.gossip.edges.limits import Limits

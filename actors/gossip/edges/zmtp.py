@@ -3,8 +3,6 @@
 It does no I/O. `curve.py` adds the handshake and the encryption.
 """
 
-from __future__ import annotations
-
 _MECHANISM = b"CURVE".ljust(20, b"\0")
 SIGNATURE = b"\xff" + bytes(7) + b"\x01\x7f"
 GREETING = SIGNATURE + b"\x03\x01" + _MECHANISM + bytes(32)

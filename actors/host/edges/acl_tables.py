@@ -1,7 +1,5 @@
 """Loads each mesh's access rules (ACL), which the ACL actor has compiled (`FilterWanted`), and reports the result."""
 
-from __future__ import annotations
-
 from actors.host.edges.tables import Tables, fallback_filtering
 from smeg import messages as m
 from smeg.model.settings.enforced_rules import FallbackPolicy

@@ -3,8 +3,6 @@
 A table outlives the daemon as long as its mesh has an interface. A failure here never affects the access rules.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,6 @@ An outgoing packet that a firewall drops causes no event that could wake the dae
 is one netlink request, and an unchanged response is not decoded.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Sequence
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Reads the host's interfaces, addresses, routes, foreign policy routing rules and DNS servers into `HostFacts`."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections import defaultdict

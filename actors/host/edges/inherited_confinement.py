@@ -1,7 +1,5 @@
 """Reads which devices the previous daemon has confined (`confinement.py`). Their tunnels may still exist."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import IPv6Network
 

@@ -5,8 +5,6 @@ flush of nftables. `folder` is the state folder. `run_step` and `restore_after_b
 other functions have to run as that user.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial

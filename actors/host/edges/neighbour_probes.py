@@ -4,8 +4,6 @@ The probes need the capability NET_RAW. They are what the kernel itself sends to
 let a host use its LAN let them pass.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import socket

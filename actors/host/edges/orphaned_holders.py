@@ -3,8 +3,6 @@
 An orphan ends by itself, unless it hangs. Only it can change its copies of the tables, which may block traffic.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

@@ -5,8 +5,6 @@ exits after each command, so a long-lived child process of the daemon, the *hold
 The holder outlives the daemon as an *orphan*, so the copies protect the interfaces until the next daemon has its own.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -7,8 +7,6 @@
 4. Forwarding is enabled, and foreign firewalls are opened; for subnets and exit nodes only if step 2 has succeeded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Detects foreign routes and rules that misroute mesh traffic: `RouteChanges` tells when, and `RouteCheck` checks."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection
 

@@ -4,8 +4,6 @@ Only routes and rules with smegmesh's protocol number are changed. The IPv6 rout
 by `smeg/edges/wireguard/routes.py`.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Collection, Iterator, Mapping, Set
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ Nobody would update their peers, so even an evicted member could still connect. 
 their addresses show to which mesh they belong.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import closing
 

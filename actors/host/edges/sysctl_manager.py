@@ -7,8 +7,6 @@ Before Linux 6.17, IPv6 forwarding has only a global sysctl, and any value but 0
 writing 2, so that it can notice when the owner, or Docker, writes the usual 1.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -13,8 +13,6 @@ and the *guard chains*: a daemon never loads a table with such a chain without a
 standard library, so that the process stays small.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

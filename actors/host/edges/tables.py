@@ -5,8 +5,6 @@ Loading the main table also removes the *legacy* tables, which releases up to 1.
 `Tables` work on what the kernel has, such as a kill switch that an earlier daemon has left.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from actors.host.edges.owned_tables import OwnedTables

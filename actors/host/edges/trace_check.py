@@ -1,7 +1,5 @@
 """Verifies the route that `smeg-cli why` predicts against kernel route lookups. No packet is sent."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import closing
 from ipaddress import ip_address, ip_network

@@ -5,8 +5,6 @@ record or a tombstone. A key is relative to the mesh's zone, or ends in a dot if
 wildcard and final dot, it is the record's `base`. A *site* names a location, and so tells overlapping subnets apart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_network
 

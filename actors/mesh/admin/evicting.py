@@ -10,8 +10,6 @@ Every node then verifies and forwards the documents (`actors/membership/core.py`
 (`smeg/crdt/roster.py`) and removes its tunnel. The evicted node stops the mesh with the problem `evicted`.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping
 

@@ -5,8 +5,6 @@ publishes a newer record. So a machine that was only switched off or partitioned
 and is back (`rejoining.py`). The members that it had admitted stay, and its token keeps its use count.
 """
 
-from __future__ import annotations
-
 from actors.mesh.admin.evicting import check_not_self
 from actors.mesh.admin.stale_references import stale_reference_warnings
 from actors.mesh.changes import Change

@@ -3,8 +3,6 @@
 Unlike `cancel-token`, this is a side effect. So it never refuses the command, and keeps even a token's absent users.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from ipaddress import IPv6Network
 from math import inf

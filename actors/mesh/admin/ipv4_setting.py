@@ -1,7 +1,5 @@
 """Signs the mesh-wide IPv4 setting: the mesh's IPv4 network, and whether all members get an address in it."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network
 
 from actors.mesh.changes import Change

@@ -3,8 +3,6 @@
 This concerns only *contested* names, which several members or devices claim.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv6Address
 

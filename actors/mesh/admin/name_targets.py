@@ -6,8 +6,6 @@ with a final dot if it is outside that zone (`office.lan.`). The name of a servi
 The target of a record may also be the IPv6 address of a machine beyond a bridge.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from contextlib import suppress

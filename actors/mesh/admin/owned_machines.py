@@ -1,7 +1,5 @@
 """Lists the machines, tokens, admin roles and reaches that have an owner, from the inventory of access."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
 

@@ -1,7 +1,5 @@
 """Handles `grant` and `revoke` with `--reach`, which change where a person's guest machines may connect."""
 
-from __future__ import annotations
-
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import MeshContext

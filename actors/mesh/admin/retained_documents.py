@@ -4,8 +4,6 @@ That list has a size limit, and an admin must not be able to block its removal b
 documents are ranked, and those that do not fit become invalid.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterator
 from enum import IntEnum
 

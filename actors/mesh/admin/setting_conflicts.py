@@ -1,7 +1,5 @@
 """Reports the changes of mesh-wide settings that have lost against a concurrent change, and which admins made them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import partial
 

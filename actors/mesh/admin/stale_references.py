@@ -3,8 +3,6 @@
 These references are bound to keys, not names, so they do not carry over to a rebuilt machine with the same name.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Sequence
 

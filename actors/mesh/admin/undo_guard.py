@@ -6,8 +6,6 @@ So is a device that the admin has given its key or enabled, because that is in i
 changes. All other access that the undo brings back gets a warning.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Container, Iterable
 

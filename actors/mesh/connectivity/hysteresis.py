@@ -8,8 +8,6 @@ or if members outside this network have reached the node at its current endpoint
 After each change a hold-down timer blocks the next one. It doubles up to an hour, as in route flap damping.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from actors.mesh.connectivity.dial_backs import Outcome

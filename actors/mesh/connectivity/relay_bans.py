@@ -1,7 +1,5 @@
 """Keeps a client away from a live relay that has failed it, for longer each time. It never chooses a relay."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 from random import Random
 

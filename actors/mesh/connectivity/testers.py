@@ -1,8 +1,6 @@
 """Chooses the *testers* for each round of the reachability test: members that dial this node back, as in AutoNAT.
 Only an *outside* tester, which is on another network, can show that this node is reachable from beyond its LAN."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from random import Random
 

@@ -1,7 +1,5 @@
 """Finds publicly reachable peers for a new device or a join code, when this node is a client or behind NAT."""
 
-from __future__ import annotations
-
 from actors.mesh.directory import MemberDirectory
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import is_private, may_be_public_ipv4

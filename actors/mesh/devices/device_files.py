@@ -4,8 +4,6 @@ A device has one file for its own peer, and a second one if it has a spare peer.
 `better_peer` if devices can reach another peer more easily than this one.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from actors.mesh.context import MeshContext

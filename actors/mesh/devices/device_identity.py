@@ -1,7 +1,5 @@
 """Gives a device what access rules select it by: a verified key, an IPv4 address and tags. Also says who asked."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 Only this node's replica is asked, so peers that are cut off from each other can still add namesakes.
 """
 
-from __future__ import annotations
-
 from actors.mesh.context import MeshContext
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.keys import NodeKey

@@ -4,8 +4,6 @@ Admins sign tags and rules for a device's key, so that no peer can transfer them
 admin can renew a device that has tags or an end, or that the rules or a guest's reach name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv6Network
 

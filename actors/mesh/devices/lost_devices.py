@@ -1,7 +1,5 @@
 """Warns of the devices that lose their access when their peer is removed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from smeg.commands.meshes import DEVICES_LOST

@@ -3,8 +3,6 @@
 A peer reads its devices' traffic, and they lose their access with it. So a temporary member is never chosen.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

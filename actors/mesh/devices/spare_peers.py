@@ -3,8 +3,6 @@
 A device fails over to its spare peer when its primary peer is down.
 The spare peer cannot be *hidden* (ephemeral and offline), or in *quarantine* (its invitation token was overused)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

@@ -5,8 +5,6 @@ Each message has a MAC (keyed BLAKE2b) under the node's secret identity key, so 
 forge nor change it.
 """
 
-from __future__ import annotations
-
 import struct
 from enum import IntEnum
 from hashlib import blake2b

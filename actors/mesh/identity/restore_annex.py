@@ -3,8 +3,6 @@
 If two machines have copies of one state, the one that was restored later wins, and the other one stops.
 """
 
-from __future__ import annotations
-
 from smeg.documents.annex_readers import reads_bytes
 
 LABEL = "restored"

@@ -4,8 +4,6 @@ When `serve` reports a waiting client, the owner renders the page and calls `ans
 header must be a loopback name, so that a web page cannot read the metrics by DNS rebinding.
 """
 
-from __future__ import annotations
-
 import re
 from http import HTTPStatus
 from ipaddress import ip_address

@@ -4,8 +4,6 @@ It connects to this host's own mesh address, where users arrive. At 127.0.0.1, D
 for a dead container. The steps are generators that yield whenever they would block.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -3,8 +3,6 @@
 Each connection has a thread, which only waits while a helper copies the data.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Joins the inbound and the outbound side of userspace networking, and keeps their view of the meshes current."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Mapping
 

@@ -1,7 +1,5 @@
 """Admits pings from the meshes, and connections to the published ports, as far as the ACL allows."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress

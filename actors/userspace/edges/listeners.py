@@ -1,7 +1,5 @@
 """Listens for local programs, and admits only some users: on the proxy's port and socket, and on each port forward."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Collection, Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Connects a local program to its destination: through a mesh, directly, or through another proxy."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import time

@@ -3,8 +3,6 @@
 Bodies pass unchanged. h11 only finds where each ends.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Callable

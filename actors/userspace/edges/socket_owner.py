@@ -1,7 +1,5 @@
 """Finds the user at the other end of a local connection: by SO_PEERCRED, or for TCP by sock_diag(7)."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Concludes from one test handshake why a tunnel does not answer. The first cause that the evidence supports counts."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from actors.wireguard_device.diagnosis.steps import Report

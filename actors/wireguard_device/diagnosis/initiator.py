@@ -4,8 +4,6 @@ A tunnel is *troubled* if its direct UDP path does not answer, even if a relay o
 path works. A diagnosis lasts until the next test, or until the trouble ends or gets worse.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Mapping
 from math import inf
 

@@ -4,8 +4,6 @@ WireGuard refuses a handshake whose timestamp is older than the peer's last one,
 initiator may ask to be removed and added again, which is done if WireGuard has accepted nothing from it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Mapping
 
 from msgspec import Struct

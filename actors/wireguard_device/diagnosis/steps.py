@@ -4,8 +4,6 @@ The initiator sends `Announcement` and `ReportRequest`, and the responder replie
 The initiator picks the random index, and the responder the random challenge, so replays fail without relying on clocks.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import DecodeError, Meta, Struct, msgpack

@@ -7,8 +7,6 @@ Random loss must not lower it. So a size that was missed is probed many times, a
 lost, too.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from math import inf
 

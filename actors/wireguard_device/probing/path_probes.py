@@ -10,8 +10,6 @@ does not probe itself, for example because it has rebooted and forgotten their r
 Probes are padded to the size of a WireGuard packet that carries 1,280 bytes, so a path with a smaller MTU is not used.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from hashlib import blake2s

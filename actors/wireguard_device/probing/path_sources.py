@@ -4,8 +4,6 @@ NATs and firewalls have opened such a path for one pair of addresses, so it is l
 changes of the host's addresses and routes do not affect it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from ipaddress import IPv4Address, IPv6Address
 

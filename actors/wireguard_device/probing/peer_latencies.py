@@ -4,8 +4,6 @@ A *round* sends several small probes to each of some peers, seconds apart, and t
 measured once after a start or a move, and then so rarely that jitter cannot make the relay flap.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from math import inf
 from statistics import median

@@ -8,8 +8,6 @@ Nothing that another member says or does enters a finding. That includes the tim
 sender can change: an RTT here is the time until the reply was read.
 """
 
-from __future__ import annotations
-
 from itertools import count
 from math import inf
 

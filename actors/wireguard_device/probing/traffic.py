@@ -1,7 +1,5 @@
 """Finds the members with which this host exchanges packets, by longest-prefix matching of sampled addresses."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from ipaddress import IPV6LENGTH, IPv6Address
 from itertools import chain

@@ -13,8 +13,6 @@ WireGuard at the other end roams to the source of the test packet, until a packe
 keepalives follow each test packet. A single one might overtake the test packet or be lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Implements `smeg-cli admin`, which lists, adds and removes the admins of a mesh."""
 
-from __future__ import annotations
-
 import click
 
 from smeg.cli.id_prefixes import confirm_id_prefix

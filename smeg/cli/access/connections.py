@@ -1,7 +1,5 @@
 """Implements `smeg-cli connections`, and prints the connections that `rules diff` expects to break."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 import click

@@ -4,8 +4,6 @@ The log is derived from the signed documents (certificates, removals and setting
 periodically sign a list of the entries, so that a missing entry can be detected.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from itertools import groupby

@@ -1,7 +1,5 @@
 """Writes and verifies the file of `smeg-cli history --export`, which has the signed documents of an audit log."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

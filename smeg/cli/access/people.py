@@ -1,7 +1,5 @@
 """Implements `smeg-cli owners` and `extend-owner`."""
 
-from __future__ import annotations
-
 import click
 
 from smeg.cli.expiry_parameters import LASTS

@@ -1,8 +1,6 @@
 """Implements `smeg-cli grant` and `revoke`, which change the permissions, ACL tags and expiry of a member, or the
 reach of a guest."""
 
-from __future__ import annotations
-
 import click
 
 from smeg.cli.expiry_parameters import LASTS

@@ -3,8 +3,6 @@
 No control command returns the key. `root export` extracts it from a backup, which only the daemon's user can read.
 """
 
-from __future__ import annotations
-
 import io
 import tarfile
 from contextlib import suppress

@@ -5,8 +5,6 @@ unless it is confirmed in time. "Lost" rules were overwritten by another admin's
 `gone` lists the names in the rules whose members have left, and `moved` those that now belong to another machine.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Previews new access rules (ACL): who would gain or lose access, and whether the user's own ssh session would end."""
 
-from __future__ import annotations
-
 import sys
 
 import click

@@ -1,8 +1,6 @@
 """Implements `smeg-cli web`, which creates one-time login links for the web UI, and manages the resulting browser
 sessions (sign-ins). Its requests go to smeg-api over HTTP, and not to the daemon."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable

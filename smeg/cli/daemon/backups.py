@@ -5,8 +5,6 @@ A running daemon creates the archive itself, so that it is consistent. Otherwise
 `as_owner` runs a function as the daemon's user if that user owns the folder. Its `result` is the return type.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Iterator, Mapping

@@ -1,8 +1,6 @@
 """Implements the commands for the daemon's configuration file. `smeg-cli config` generates it, validates it, or
 translates it from that of smegd (smegmesh's predecessor), and `smeg-cli reload` applies it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Writes the local daemon's configuration file for `smeg-cli up` and `restore`, atomically and under a lock."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Starts and restarts this machine's smeg-node, for `smeg-cli up` and `smeg-cli service`."""
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

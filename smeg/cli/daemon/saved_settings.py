@@ -3,8 +3,6 @@
 The command reads these files itself. If they came from the daemon, a compromised one could plant settings for root.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

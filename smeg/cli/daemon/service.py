@@ -1,7 +1,5 @@
 """Defines the group `smeg-cli service`, which manages smeg-node and smeg-api as services without a distro package."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 import click

@@ -1,7 +1,5 @@
 """Implements `smeg-cli service remove`, in a module of its own because it loads pyroute2, which is slow to import."""
 
-from __future__ import annotations
-
 import click
 
 from smeg.cli.daemon.process import clean_up_host, node_service, require_root

@@ -1,7 +1,5 @@
 """Implements `smeg-cli service install`, `restart` and `allow`, the subcommands that start or restart smeg-node."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from importlib.util import find_spec

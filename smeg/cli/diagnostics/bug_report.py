@@ -1,7 +1,5 @@
 """Implements `smeg-cli report`, which collects diagnostics for a bug report in a file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

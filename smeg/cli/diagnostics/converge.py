@@ -1,7 +1,5 @@
 """Implements `smeg-cli converge`, which checks that other members have replicated this node's changes."""
 
-from __future__ import annotations
-
 import click
 
 from smeg.cli.output import names_of

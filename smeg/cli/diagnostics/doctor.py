@@ -1,7 +1,5 @@
 """Implements `smeg-cli doctor`, which checks this host, its configuration and its daemon for problems."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Implements `smeg-cli why`, which shows the hops of a packet or the access rule that allows it, and `ping`."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Implements `smeg-cli routes` (the routing table) and `plan` (the desired state of a WireGuard interface)."""
 
-from __future__ import annotations
-
 import click
 
 from smeg.cli.output import Cell, cell_text, show_fields, show_rows

@@ -4,8 +4,6 @@ The daemon signs a token. A short code is a one-time password with which the new
 (a SPAKE2 exchange). `join.py` is the other machine's side.
 """
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Implements `--accept-names` of `up` and `join-mesh`: `name accept` for the domains that an invitation names."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NotRequired, TypedDict
 

@@ -4,8 +4,6 @@ A token is read from a file, standard input or the terminal. As an argument it c
 daemon verifies it. An error may quote the argument, but `program.py` redacts tokens from every message that it prints.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import select

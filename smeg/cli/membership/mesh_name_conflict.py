@@ -3,8 +3,6 @@
 This happens when the only admin was reinstalled, and `smeg-cli up` has created a new mesh there with the default name.
 """
 
-from __future__ import annotations
-
 import sys
 
 from smeg.cli.membership.removal_warnings import warn_of_losses

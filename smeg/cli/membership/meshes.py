@@ -1,7 +1,5 @@
 """Implements `smeg-cli list-meshes`, `leave-mesh` and `accept-loss`, and prints a mesh that was joined or created."""
 
-from __future__ import annotations
-
 import sys
 
 import click

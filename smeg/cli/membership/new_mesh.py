@@ -1,7 +1,5 @@
 """Implements `smeg-cli new-mesh`, which creates a mesh and assigns its IPv4 network."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import click

@@ -1,7 +1,5 @@
 """Implements the commands that set how this node appears to other members: name, alias, description and services."""
 
-from __future__ import annotations
-
 import shlex
 
 import click

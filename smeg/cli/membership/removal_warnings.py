@@ -1,7 +1,5 @@
 """Reports the side effects of a removal: the loss of the last admin, the root key, devices or tokens."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 

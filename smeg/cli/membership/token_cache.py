@@ -4,8 +4,6 @@ A code can be exchanged only once, and the join can fail afterwards because it u
 private folder of the invoking user. It is not in the daemon's folders, whose contents root must not trust.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Implements `smeg-cli list-tokens` and `cancel-token`, which manage the join tokens that `invite` has created."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

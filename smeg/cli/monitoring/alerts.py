@@ -3,8 +3,6 @@
 The webhook's URL is a password. It is never printed. The daemon checks it, and sends the test message.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Implements `smeg-cli ip` and `show`, which print the address or the details of a member, device or DNS record."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Implements `smeg-cli get-graph`, which renders this node's meshes as an image, or as DOT or Mermaid text."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Implements `smeg-cli inventory` and `targets`, which export a mesh's members for Ansible and for Prometheus."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Implements `status --on`, `status --all` and `why --on`, which show what other members report."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -5,8 +5,6 @@ member's token was used more often than allowed. Its `condition` is the same, ex
 do not reach a live member. Its `presence` is online, offline or disabled.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections import defaultdict

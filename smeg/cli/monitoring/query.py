@@ -3,8 +3,6 @@
 The expression is evaluated here and not in the daemon, so that an expensive query cannot stall the daemon.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

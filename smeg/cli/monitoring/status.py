@@ -1,7 +1,5 @@
 """Implements `smeg-cli status` and `metrics`, which report on the daemon as a whole."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Sequence
 

@@ -3,8 +3,6 @@
 It polls, also across a restart of the daemon. So the daemon tracks no subscribers, and a slow one cannot block it.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 

@@ -1,7 +1,5 @@
 """Implements `smeg-cli bridge`, which makes this machine route between its meshes."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import click

@@ -1,7 +1,5 @@
 """Does the work of `smeg-cli device add` and `renew`: issues a device's WireGuard files, and writes or prints them."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

@@ -6,8 +6,6 @@ A shared subnet may also have a mapped subnet (1:1 NAT).
 Commands that change a device import their workflows late, which would double the run time of `device list`.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Unpack

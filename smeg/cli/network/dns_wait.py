@@ -4,8 +4,6 @@ A member has an FQDN such as `web.home.smeg` and, unless that is ambiguous, the 
 `long_names` in `status` lists the FQDNs that get no short name.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Mapping
 from contextlib import suppress

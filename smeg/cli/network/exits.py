@@ -3,8 +3,6 @@
 `or_direct` turns the kill switch off, and `withheld` lists the exit nodes that have withdrawn their default route.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -4,8 +4,6 @@ These commands call a device "static". This node's private key is read from the 
 sends it over the control socket.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from pathlib import Path

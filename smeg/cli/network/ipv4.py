@@ -1,7 +1,5 @@
 """Implements `smeg-cli ipv4`, which turns the IPv4 addresses of a mesh's members on or off."""
 
-from __future__ import annotations
-
 import click
 
 from smeg.cli.network_parameters import mesh_ipv4_network

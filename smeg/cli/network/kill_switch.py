@@ -4,8 +4,6 @@ A host that uses an exit node blocks direct internet traffic, and that firewall 
 The code that changes it is the Host actor's, so `smeg-node --kill-switch` makes each change.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Implements `smeg-cli name add --served-by`, which waits for the providers' first health checks and prints them."""
 
-from __future__ import annotations
-
 import time
 
 from smeg.cli.network.dns_wait import await_record

@@ -4,8 +4,6 @@ In responses, `range` is the mapped subnet (1:1 NAT), and `withheld` are subnets
 A *site* names the location of a shared subnet. If sites have equal subnets, the one that shared it first has priority.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from functools import partial

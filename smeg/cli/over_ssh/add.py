@@ -4,8 +4,6 @@ It logs in to the machines one by one, so that prompts do not interleave, and ru
 creates a mesh if necessary (`local_setup.py`), and sets up the machines in parallel.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import ExitStack, closing

@@ -1,7 +1,5 @@
 """Provides the options, the sudo password prompt and the progress output that `smeg-cli add` and `upgrade` share."""
 
-from __future__ import annotations
-
 import getpass
 import os
 import signal

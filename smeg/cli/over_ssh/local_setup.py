@@ -3,8 +3,6 @@
 Unlike `up`, it gives no firewall advice: the new members join through ssh, and need not connect to this machine.
 """
 
-from __future__ import annotations
-
 import os
 
 from smeg.cli.parameters import eviction_message

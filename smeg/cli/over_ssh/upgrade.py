@@ -1,7 +1,5 @@
 """Implements `smeg-cli upgrade`: a rolling upgrade of other members over ssh, which stops at the first failure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence, Set
 from contextlib import closing

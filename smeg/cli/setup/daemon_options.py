@@ -1,7 +1,5 @@
 """Starts or reconfigures smeg-node with the options of `smeg-cli up`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import click

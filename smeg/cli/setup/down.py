@@ -5,8 +5,6 @@ enabled, because the unit that restores the exit node's kill switch at boot is e
 `as_owner` runs a function as the daemon's user if that user owns the folder. Its `result` is the return type.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import signal

@@ -1,7 +1,5 @@
 """Waits until the node has claimed the address from `smeg-cli up --ipv4-address`, or reports why it cannot."""
 
-from __future__ import annotations
-
 import time
 from ipaddress import IPv4Address
 from typing import TypedDict

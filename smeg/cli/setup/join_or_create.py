@@ -4,8 +4,6 @@ An invitation is a join token, or a join code that is exchanged for a token at t
 has the primary address of that machine, and may have a second one for machines on the same LAN.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Collection, Iterable

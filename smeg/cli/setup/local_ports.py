@@ -1,7 +1,5 @@
 """Saves the forwards of `smeg-cli up`, checks that the daemon has opened its local ports, and explains the proxy."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator, Sequence

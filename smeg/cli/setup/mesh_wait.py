@@ -1,7 +1,5 @@
 """Waits until this node's meshes are active, or reports why one is not."""
 
-from __future__ import annotations
-
 from smeg.client.polling import poll_for
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import LIST_MESHES, MeshRow

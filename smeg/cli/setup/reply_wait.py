@@ -1,7 +1,5 @@
 """Pings some members for `smeg-cli up`, until they reply or the time is up."""
 
-from __future__ import annotations
-
 import math
 import time
 

@@ -1,7 +1,5 @@
 """Joins a mesh after a sign-in in a browser, for `smeg-cli up URL`."""
 
-from __future__ import annotations
-
 import sys
 
 import click

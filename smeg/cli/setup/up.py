@@ -5,8 +5,6 @@ creates a mesh (`join_or_create.py`). Then it pings some members, waits for thei
 the next machine, with the commands that open the firewall for it.
 """
 
-from __future__ import annotations
-
 import os
 import time
 

@@ -1,7 +1,5 @@
 """Implements the options of `smeg-cli up` for userspace networking, and `smeg-cli nc`."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ A box is a random salt, followed by a NaCl secretbox whose key is Argon2id of th
 token expires after ten minutes. The cost is fixed, so that a server cannot choose it.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from nacl.exceptions import CryptoError

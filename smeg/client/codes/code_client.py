@@ -1,7 +1,5 @@
 """Redeems a short code for a join token, at `code_server.py` on the inviting machine (SPAKE2 over TCP)."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import suppress
 

@@ -14,8 +14,6 @@ derives that key differently than RFC 9382 does.
 | 5 | receipt (32 bytes) | |
 """
 
-from __future__ import annotations
-
 from hashlib import blake2b
 from hmac import compare_digest
 

@@ -1,7 +1,5 @@
 """Registers a join token with the server for short codes (`code_server.py`), which it starts if needed."""
 
-from __future__ import annotations
-
 import socket
 import sys
 import threading

@@ -8,8 +8,6 @@ public *number*, which selects the token, and secret *words*, which are the pass
 who started the process, and the group of the daemon's control socket may use it.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 # `getaddrinfo` imports this late, when this process may no longer be allowed to read Python's own folder.

@@ -3,8 +3,6 @@
 No two words for the same position differ by a single letter. So a typing error is noticed before the code is tried.
 """
 
-from __future__ import annotations
-
 _FIRST = """
 able alpine amber ample ancient arctic ashen autumn azure bamboo bitter black blazing blond blue bold brass brave
 breezy bronze brown bubbly busy candid canvas careful cedar cheery chilly chrome classic clean clever cloudy coastal

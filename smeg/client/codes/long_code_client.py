@@ -1,7 +1,5 @@
 """Redeems a long code for a join token: fetches the encrypted tokens from a peer's gossip port, and opens one."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from smeg.client.codes.code_boxes import open_box

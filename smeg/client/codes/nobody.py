@@ -1,7 +1,5 @@
 """Drops root to the user `nobody`, without any capabilities, for a process that serves unauthenticated clients."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -11,8 +11,6 @@ follow the clock, because they are not saved anywhere.
 A *long* code has six words, no number, and the gossip endpoint of a peer: see `published_codes.py`.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Callable

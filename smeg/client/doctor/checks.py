@@ -4,8 +4,6 @@ Every check has a result, even if it passes, so that the user sees what was chec
 the result is "unknown", not an error. These are pure functions.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Iterable
 

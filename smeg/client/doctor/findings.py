@@ -1,7 +1,5 @@
 """Defines the input and the output of the checks of `smeg-cli doctor`: the facts about a host, and the findings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 

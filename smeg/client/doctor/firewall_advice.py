@@ -3,8 +3,6 @@
 Each command opens one port. If a firewall has permanent settings, the port is opened there, too.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 

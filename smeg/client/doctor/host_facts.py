@@ -4,8 +4,6 @@ They come from the kernel, from system tools and from the system's resolver. No 
 may send packets, and every port that is tried is released at once.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import socket

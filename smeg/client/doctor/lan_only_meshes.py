@@ -3,8 +3,6 @@
 Such a mesh is healthy until a laptop leaves that LAN. Only the member list is used; no external service is queried.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from smeg.commands.members import MemberRow

@@ -9,8 +9,6 @@ In a member's result, `tcp`, `udp` and `ping` say whether that probe arrived, an
 is outside this host's LAN, which is assumed if the key is missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

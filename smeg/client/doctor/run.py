@@ -3,8 +3,6 @@
 `smeg/client/doctor/checks.py` turns them into findings. `smeg-cli up` reuses the firewall and LAN-only checks.
 """
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TypedDict

@@ -4,8 +4,6 @@ Text that members control, such as their names, is escaped, so that it cannot al
 Both words and colours show the state. The colours are from the Okabe-Ito palette, which is safe for colour-blind users.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from smeg.client.graph.topology import EdgeKind, Graph, Node, NodeKind

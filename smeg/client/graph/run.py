@@ -1,7 +1,5 @@
 """Fetches the topology of this node's meshes from the daemon, and renders it as text or with Graphviz."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Sequence

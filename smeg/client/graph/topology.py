@@ -4,8 +4,6 @@ Each mesh is a graph node too, because a full mesh of thousands of members would
 several meshes appears once, with an edge to each.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
 

@@ -7,8 +7,6 @@ new node's endpoints, and dial it themselves.
 Each step is idempotent, so a second run completes an interrupted one.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import suppress

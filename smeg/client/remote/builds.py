@@ -1,7 +1,5 @@
 """Chooses the build to send to a machine: a tar file of `make release`, this machine's installation, or its sources."""
 
-from __future__ import annotations
-
 import tarfile
 import zlib
 from collections.abc import Sequence

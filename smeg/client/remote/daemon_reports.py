@@ -4,8 +4,6 @@ The new member may run any release, and its output is untrusted. So all fields a
 are limited. The CLI escapes control characters when it prints the text.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from msgspec import Struct

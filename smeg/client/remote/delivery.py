@@ -3,8 +3,6 @@
 The build is only staged: the installed version keeps running, however long the build takes.
 """
 
-from __future__ import annotations
-
 from smeg.client.remote.builds import Builds, release_advice
 from smeg.client.remote.machine import Progress, RemoteMachine
 from smeg.errors import LocalError

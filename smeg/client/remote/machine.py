@@ -1,7 +1,5 @@
 """Inspects another machine over ssh, and runs the installer and `smeg-cli` there as root."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import defaultdict

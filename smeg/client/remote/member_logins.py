@@ -4,8 +4,6 @@ Members choose their own names, and could pick one to get another host's ssh set
 mesh's DNS zone, and only if it is unambiguous.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from smeg.client.configuring import config_or_defaults

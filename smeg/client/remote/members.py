@@ -1,7 +1,5 @@
 """Looks up members and their addresses, and tests whether they respond through the mesh."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Sequence
 from contextlib import suppress

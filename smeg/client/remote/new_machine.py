@@ -1,7 +1,5 @@
 """Checks a machine for `smeg-cli add`, and installs smegmesh on it. Neither step needs a mesh."""
 
-from __future__ import annotations
-
 from smeg.client.remote.builds import Builds
 from smeg.client.remote.delivery import BuildStager
 from smeg.client.remote.machine import Progress, RemoteMachine

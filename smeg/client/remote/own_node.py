@@ -4,8 +4,6 @@ This lets `smeg-cli add` and `upgrade` run ssh, and parse other machines' output
 request, sudo runs this module as a script, with the request on standard input and the reply on standard output.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

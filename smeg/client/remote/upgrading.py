@@ -6,8 +6,6 @@ daemon has a new problem. Otherwise the timer restores the previous version, so 
 itself. Problems that the previous version did not check for (`overlooked`) do not count as new.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection
 from contextlib import closing

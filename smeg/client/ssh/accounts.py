@@ -1,7 +1,5 @@
 """Chooses the local account that runs ssh. Under `sudo`, the invoking user's keys, agent and ssh config come first."""
 
-from __future__ import annotations
-
 import os
 import pwd
 from collections.abc import Mapping

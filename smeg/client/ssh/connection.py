@@ -4,8 +4,6 @@ ssh prompts for passphrases and host keys at the terminal, as usual. The master 
 so it exits when this process does, even after SIGKILL.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import re

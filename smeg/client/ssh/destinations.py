@@ -4,8 +4,6 @@ An IPv6 address needs brackets if a port follows. The port is passed to ssh as a
 `HOST:PORT`, and some versions reject an IPv6 address after `ssh://`.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -11,8 +11,6 @@ The first line has the destination and sshd's port. Further comments are optiona
 and the file is only ever accessed as its owner, even under `sudo`.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 from base64 import b64decode, b64encode

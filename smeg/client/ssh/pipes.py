@@ -1,7 +1,5 @@
 """Writes a remote command's input and reads its output, with a deadline and size limits."""
 
-from __future__ import annotations
-
 import os
 import select
 import subprocess

@@ -1,7 +1,5 @@
 """Asks OpenSSH's tools for a destination's settings and known host key, so that only they parse their own files."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterable, Sequence

@@ -5,8 +5,6 @@ So the uid and gid come from its `Peer-Address`, which libzmq records on accept.
 supplementary groups, and only if it still leads to the same process. `User-Id` is not used, because clients can set it.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

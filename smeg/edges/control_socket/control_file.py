@@ -3,8 +3,6 @@
 An unprivileged daemon gets the socket from its root helper. The file then belongs to root, so clients trust it.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import stat

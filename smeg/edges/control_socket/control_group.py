@@ -6,8 +6,6 @@ owner may chown(2) it to one of its own groups, and may admit any other group wi
 Membership is that of the running process, which a service manager may grant without an entry in /etc/group.
 """
 
-from __future__ import annotations
-
 import grp
 import os
 import shlex

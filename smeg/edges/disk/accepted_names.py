@@ -4,8 +4,6 @@ Each line has a domain and a mesh id. The file is in the state folder, unless th
 trusts nothing that the daemon can write, so the file is then next to the configuration, and only root writes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from pathlib import Path
 

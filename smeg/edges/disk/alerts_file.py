@@ -4,8 +4,6 @@ The file is in the mesh's folder, so it ends with the membership. No error quote
 A marker is written after an added webhook and removed before it, so a marker without the file proves a loss.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

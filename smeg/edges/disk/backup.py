@@ -9,8 +9,6 @@ point, and then they are moved into place. After a crash, `finish_restore` compl
 uncommitted one.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -6,8 +6,6 @@ digest. The digest distinguishes a damaged file from a wrong passphrase.
 The plaintext is the content as a zlib stream, and then the supplement. So no content can pass for a supplement.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import zlib

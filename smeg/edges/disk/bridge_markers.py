@@ -1,8 +1,6 @@
 """Reads and writes which meshes `smeg-cli bridge on` has chosen. The marker is in the folder of its mesh, so it ends
 with the membership, and a mesh that is joined again is isolated."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from smeg.documents.addresses import MESH_ID

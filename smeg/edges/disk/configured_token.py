@@ -3,8 +3,6 @@
 A marker is an empty file in the state folder, `stays-out.MESH_ID`, so that it can be created even on a full disk.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

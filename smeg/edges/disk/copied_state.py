@@ -1,7 +1,5 @@
 """Moves the keys and meshes of a state folder aside, if they were cloned or a backup is to replace them."""
 
-from __future__ import annotations
-
 from itertools import count
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tracks the damage that the Store has found, and how long each read error has lasted."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from smeg.errors import Problem

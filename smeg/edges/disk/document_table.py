@@ -5,8 +5,6 @@ deliver the documents again. This module never parses a document or limits its s
 method returns.
 """
 
-from __future__ import annotations
-
 import os
 import sqlite3
 from collections import defaultdict

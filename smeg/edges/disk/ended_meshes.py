@@ -3,8 +3,6 @@
 A mesh is recorded before its folder is removed. The file is deleted when this node joins or creates a mesh.
 """
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 `smeg/edges/exit_setting.py` decides what applies if the file is lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict
 from ipaddress import ip_network

@@ -4,8 +4,6 @@ A write creates a temporary file, fsyncs and renames it, and then fsyncs the fol
 the new one.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -3,8 +3,6 @@
 A key is read only if no other user can read it, and never through a symlink. Errors never contain key material.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text

@@ -4,8 +4,6 @@ Machines from one image can have the same host name, machine id and files. But e
 each network namespace within a boot.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from contextlib import suppress

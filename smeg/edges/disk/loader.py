@@ -4,8 +4,6 @@ Reading changes nothing, so a damaged file stays in place, and every start repor
 end that. They first keep the damaged version as `NAME.damaged-N`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The kernel releases the lock even after a crash, so a leftover lock file blocks 
 pid, for users and for `smeg/edges/system/delayed_cleanup.py`. The lock is never taken from a running process.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import time

@@ -1,7 +1,5 @@
 """Reads and writes `machine.json`: the machine that the keys in the state folder belong to."""
 
-from __future__ import annotations
-
 import hmac
 import re
 import socket

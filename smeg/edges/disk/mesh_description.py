@@ -7,8 +7,6 @@ The released JSON layout differs from `Description` in its nesting and packed li
 A new field of `StoredMesh` goes into `encode`, `Description` and `parse`, and into `MeshFolder.load`.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Callable, Mapping

@@ -9,8 +9,6 @@ lists the admin documents that the database must contain. It is written after `m
 manifest without a `mesh.json` proves a loss. Likewise, `mesh.json` names the keys that must exist.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Reads, creates and repairs this node's own keys: its identity, and its key for ZeroMQ's CURVE transport."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from smeg.documents.keys import Entropy, Secret, new_secret

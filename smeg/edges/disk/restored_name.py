@@ -3,8 +3,6 @@
 The daemon uses it if the configuration sets no name. The file is not written if the new host has the same name.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from pathlib import Path

@@ -4,8 +4,6 @@ The first line is a comment that repeats `exit.json`. It shows whether `smeg-cli
 or the configuration. So it also proves that `exit.json` has existed. Releases up to 1.6 write no such comment.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Migrates the SQLite schema, by `PRAGMA user_version`. A database from a newer release is refused."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Reads and writes `shares.json`: the subnets that this host shares with the mesh, as set by `smeg-cli share`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import orjson

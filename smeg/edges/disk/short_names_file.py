@@ -6,8 +6,6 @@ The first binding of a name wins, so that members and LAN hosts cannot hijack ea
 known. Release 1.9.0 would take any other owner for a mesh that it has left, and give the name to a member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Backups, the check for symlinks and the tables in `docs/reference/state-folder.m
 file needs a row here, and a feature that writes it in `tests/edges/full_state.py`.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from fnmatch import fnmatchcase
 

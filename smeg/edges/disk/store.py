@@ -12,8 +12,6 @@ This module never parses a document, never deletes a key that might be the only 
 is durable when its method returns.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import time

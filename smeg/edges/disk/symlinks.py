@@ -4,8 +4,6 @@ The folder may once have belonged to the daemon's unprivileged user, who could p
 After `chown`, nothing shows who created a link. A link that smegmesh never opens is harmless, and is left alone.
 """
 
-from __future__ import annotations
-
 import os
 from glob import iglob
 from pathlib import Path

@@ -4,8 +4,6 @@ Kubernetes mounts volumes that every user can read or write, so the state goes i
 it also gives the pod's group access to everything in the volume, at each start of the pod. This module revokes that.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Resolves names over the underlay, for a host whose DNS queries normally go through an exit node that may be down."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Resolves names with getaddrinfo, as applications on this host do, and reads the settings that affect the result."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

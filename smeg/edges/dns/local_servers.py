@@ -1,7 +1,5 @@
 """Finds other DNS servers that run on this host, by looking for UDP sockets on port 53 in /proc/net."""
 
-from __future__ import annotations
-
 import os
 import struct
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Reads this host's DNS servers from the resolv.conf files of the C library, systemd-resolved and NetworkManager."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address

@@ -9,8 +9,6 @@ disable it, so it is reported and not overridden. A trusted interface gets an ac
 the rule itself.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase

@@ -5,8 +5,6 @@ So rules are not parsed, which would take the grammar of every iptables extensio
 features. The patterns for nftables rely on the order in which nft prints the keys of its JSON.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

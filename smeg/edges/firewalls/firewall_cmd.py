@@ -3,8 +3,6 @@
 All functions raise `FirewalldError`. A `scope` selects the runtime configuration or the permanent one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor

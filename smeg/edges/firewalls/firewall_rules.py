@@ -4,8 +4,6 @@ An `Opening` describes the traffic to allow on one mesh interface, for one IP ve
 searched as text (nft's JSON, or a line of iptables-save), because parsing would take the grammar of every extension.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Iterator

@@ -6,8 +6,6 @@ would undo changes that were never made permanent. So the policy is empty and pe
 the meshes. An `Opening` describes the traffic to accept for one mesh interface and IP version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from itertools import product

@@ -4,8 +4,6 @@ The kernel gives each transaction the next generation id. An *own* transaction c
 right afterwards, or an owned copy. Every other one counts as foreign, and so does one that overlaps with another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

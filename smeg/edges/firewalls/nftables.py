@@ -4,8 +4,6 @@ The owner of a table calls `NftablesTable.ensure` when the rules change, and whe
 change. The name of every table begins with `smeg-`. `smeg/model/host_setup/nft_text.py` writes their contents.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from functools import partial

@@ -5,8 +5,6 @@ and firewalld gets a policy (`firewalld.py`). A firewall can be reloaded at any 
 called after every change of the host. It is cheap while no firewall has changed.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Iterator
 

@@ -1,7 +1,5 @@
 """Looks up the original destination of a redirected (DNAT) flow in conntrack: SO_ORIGINAL_DST, but for UDP too."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from ipaddress import IPv6Address, ip_address
 

@@ -4,8 +4,6 @@ Routes through a mesh are ignored, because they lead to another member that adve
 that read routes raise `LocalError`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from enum import IntEnum
 from ipaddress import IPv4Network, IPv6Network, ip_network

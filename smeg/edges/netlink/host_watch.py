@@ -3,8 +3,6 @@
 Classic BPF filters drop irrelevant notifications in the kernel, such as the constant route churn of a BGP router.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Asks the kernel which nftables tables and chains exist, without running `nft`."""
 
-from __future__ import annotations
-
 import errno
 from contextlib import closing
 

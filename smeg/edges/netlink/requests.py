@@ -3,8 +3,6 @@
 pyroute2's own sockets are not used, because they need an asyncio event loop in each thread.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

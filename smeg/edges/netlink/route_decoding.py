@@ -3,8 +3,6 @@
 A host may have a million routes, so `OverlapFilter` discards messages before objects are built from them.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 import struct

@@ -5,8 +5,6 @@ that no routing daemon added are dumped, and evenly spaced addresses in each net
 route that falls between two samples is missed.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Collection, Iterator
 from contextlib import closing

@@ -3,8 +3,6 @@
 All policy routing rules apply, including foreign ones. Nothing is sent, and no privilege is needed.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Iterable, Iterator

@@ -4,8 +4,6 @@ The *helper* is a child process that runs WireGuard and a TCP/IP stack. It has t
 memory of the base class. `STACKS` is this process's registry of helpers, by the name of the interface.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import time

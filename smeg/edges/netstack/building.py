@@ -3,8 +3,6 @@
 A helper prints the hash of its source. One that was built from another source is used only if there is no other.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

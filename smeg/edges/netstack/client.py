@@ -1,7 +1,5 @@
 """Connects and pings through the Unix socket of a daemon with userspace networking."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import time

@@ -14,8 +14,6 @@ A *handle* is a socket pair for one connection. It carries `ok` or an error, and
 to. Closing it resets the connection. A `packet` is an echo request, which is answered only if the daemon returns it.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

@@ -1,7 +1,5 @@
 """Asks the host's own resolver for the destinations of the local proxy."""
 
-from __future__ import annotations
-
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress

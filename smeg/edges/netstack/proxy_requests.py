@@ -3,8 +3,6 @@
 `smeg-cli` also sends the methods PING and PING-TEST, which look like CONNECT. Access rules always allow the second.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Iterable
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Holds what the kernel holds for other backends: the interfaces of this process, and the access rules of each."""
 
-from __future__ import annotations
-
 import socket
 from typing import Protocol
 

@@ -3,8 +3,6 @@
 `go/splice.go` does the same for the connections into a mesh.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

@@ -1,7 +1,5 @@
 """Replaces the daemon's raw sockets by the helper's channels: for probes, relaying, pings and the traffic sample."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Collection, Iterator, Sequence

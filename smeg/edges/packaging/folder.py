@@ -3,8 +3,6 @@
 The finished folder is relocatable. Run as a script, this module finalises its own virtual environment.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import platform

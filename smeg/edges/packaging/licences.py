@@ -1,7 +1,5 @@
 """Lists the third-party software bundled in a release, and collects its licence texts."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator

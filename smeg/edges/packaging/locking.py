@@ -1,7 +1,5 @@
 """Regenerates the lock files, which pin the version and hash of every dependency of a release (`make renew-locks`)."""
 
-from __future__ import annotations
-
 import configparser
 import json
 from pathlib import Path

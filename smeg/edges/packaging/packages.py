@@ -3,8 +3,6 @@
 Run as a script (`make deb`), it packs its own virtual environment as a .deb, into the folder given as its argument.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Implements the command line behind `make release` and `make renew-locks`."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

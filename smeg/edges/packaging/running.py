@@ -1,7 +1,5 @@
 """Runs the subprocesses of a build. The working directory must be the top of the repository."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

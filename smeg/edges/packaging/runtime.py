@@ -1,7 +1,5 @@
 """Builds the bundled runtime of a release: Python, its shared libraries and packages, and the Go programs."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Writes the checksums of a release. With an OpenPGP key, it signs them and makes the folder a flat apt repository."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Provides the pinned build toolchain (Python, uv, Go, GCC, LLVM, nfpm), mostly from conda-forge via micromamba."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os

@@ -3,8 +3,6 @@
 The methods block until the router responds, so actors must not call them on their own thread.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 

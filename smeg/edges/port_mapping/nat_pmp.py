@@ -1,7 +1,5 @@
 """Implements a client for NAT-PMP (RFC 6886), for routers that do not support its successor, PCP."""
 
-from __future__ import annotations
-
 import struct
 from ipaddress import IPv4Address
 from typing import Any

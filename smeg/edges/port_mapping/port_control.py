@@ -1,7 +1,5 @@
 """Implements a client for the MAP opcode of the Port Control Protocol (PCP, RFC 6887)."""
 
-from __future__ import annotations
-
 import struct
 from ipaddress import IPv6Address
 

@@ -4,8 +4,6 @@ In both protocols a request and its response are one packet each. The response h
 mapping state, from which a client can detect that the router has restarted and lost its mappings.
 """
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Callable

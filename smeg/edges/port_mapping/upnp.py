@@ -4,8 +4,6 @@ SSDP discovers the router, an XML description lists its services, and SOAP calls
 from this host's default router are accepted, and no request goes to any other address that it names.
 """
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Creates system users and groups with `useradd` and `groupadd`, and checks and changes who is in a group."""
 
-from __future__ import annotations
-
 import grp
 import pwd
 from contextlib import suppress

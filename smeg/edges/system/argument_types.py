@@ -1,7 +1,5 @@
 """Defines the click parameter types that `smeg-cli` and `smeg-api` share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

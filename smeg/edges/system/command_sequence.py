@@ -4,8 +4,6 @@ Each command has its own process group. Background processes that it starts outl
 Nothing here blocks: the owner calls `poll` regularly.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Runs system tools such as `nft` or `ip` as subprocesses, with a timeout, and returns their output."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Finds and reads the daemon's configuration file, and refuses one through which another user could run commands."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import socket

@@ -4,8 +4,6 @@ Root never trusts or loads what that user can write: a symlink in the state fold
 So root leaves such work to a child process that has dropped to that user.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import pwd

@@ -4,8 +4,6 @@ A thread gives up the GIL for each system call. While the daemon is short of CPU
 than the call, so a thread that makes one call for each packet falls behind although it uses almost no CPU time.
 """
 
-from __future__ import annotations
-
 import ctypes
 import mmap
 import socket

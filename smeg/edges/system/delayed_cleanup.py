@@ -1,7 +1,5 @@
 """Removes the interfaces of a stopped daemon after a grace period, unless a new daemon has adopted them by then."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from subprocess import DEVNULL, Popen

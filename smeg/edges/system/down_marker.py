@@ -4,8 +4,6 @@ While the file exists, the system's smeg-node exits right after its start, whoev
 the configuration, and not in the private state folder, so that every user can see why no daemon responds.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs a hook such as `postUp` in the background: in this process, or in the root helper if the daemon has one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from smeg.edges.system import root_helper

@@ -4,8 +4,6 @@ No error quotes a message, because its URL or headers may be secret. Each functi
 start, and most daemons and commands never speak HTTP.
 """
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Names the command that installs a missing tool on this host, from the table that `make` uses. It installs nothing."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from smeg.edges.system.commands import run

@@ -5,8 +5,6 @@ link `PREFIX` leads to the build in use, and `PREFIX.versions/previous` to the o
 `PREFIX.versions/go-back` exists only while an upgrade is unconfirmed.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from dataclasses import asdict, dataclass

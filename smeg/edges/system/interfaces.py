@@ -3,8 +3,6 @@
 All of it comes from /proc, /sys and ioctls, whose cost does not depend on the number of routes.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import socket

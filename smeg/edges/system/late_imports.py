@@ -4,8 +4,6 @@ An upgrade replaces the files of a running daemon. After `refuse_replaced_files`
 changed since then fails, and the daemon keeps running with the code that it has.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Makes imports take less memory. Both functions concern the whole process, so call them only at its start."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader

@@ -1,7 +1,5 @@
 """Connects to a Unix socket, and identifies the process that listens on it: `SO_PEERCRED` in unix(7)."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from pathlib import Path

@@ -3,8 +3,6 @@
 `os.pidfd_open` would do this as well, but not every build of Python has it.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -1,7 +1,5 @@
 """Reports the privileges and resource usage of this process, and raises its limit of open files."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pwd

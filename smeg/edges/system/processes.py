@@ -1,7 +1,5 @@
 """Reads from /proc how processes were started: the ssh login behind this process, and the daemon's command line."""
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress

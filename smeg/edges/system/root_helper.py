@@ -4,8 +4,6 @@ For each call, the daemon passes a new socket to the helper (SCM_RIGHTS). That s
 response, each a line of JSON. So any thread can call, and a slow hook delays no other call. Each call has a timeout.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import time

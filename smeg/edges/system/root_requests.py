@@ -4,8 +4,6 @@ The helper does not trust the daemon. A request holds only names, addresses and 
 matches its declared type. Commands and paths come from the configuration, which the helper reads itself.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta, Struct

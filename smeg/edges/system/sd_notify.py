@@ -1,7 +1,5 @@
 """Reports readiness and watchdog pings to the service manager, by the protocol of sd_notify(3)."""
 
-from __future__ import annotations
-
 import os
 import socket
 from contextlib import suppress

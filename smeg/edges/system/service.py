@@ -3,8 +3,6 @@
 A background process survives a logout, but not a reboot. `smeg-api` runs only under systemd.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

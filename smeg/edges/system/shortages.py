@@ -4,8 +4,6 @@ A caller that does without a missing feature must not draw that conclusion from 
 again. So a shortage stays an exception. In the daemon, `status` shows it, and the actor is restarted with a backoff.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Iterator
 from contextlib import contextmanager

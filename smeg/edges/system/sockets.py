@@ -1,7 +1,5 @@
 """Provides the socket options and helpers that Python's `socket` module lacks."""
 
-from __future__ import annotations
-
 import ctypes
 import select
 import socket

@@ -1,7 +1,5 @@
 """Handles standard streams that are closed or unwritable, or whose log file has been rotated."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

@@ -1,7 +1,5 @@
 """Measures how long this host has been suspended since boot: CLOCK_BOOTTIME counts that, unlike CLOCK_MONOTONIC."""
 
-from __future__ import annotations
-
 import time
 
 

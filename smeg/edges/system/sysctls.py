@@ -1,7 +1,5 @@
 """Reads sysctls, and other files in /proc and /sys."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Runs systemctl, and follows a start job for as long as systemd makes progress with it."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Provides a non-blocking, epoll-based TCP server with buffers and timeouts, for the DNS and metrics servers."""
 
-from __future__ import annotations
-
 import select
 import socket
 from collections.abc import Callable, Collection

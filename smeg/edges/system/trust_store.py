@@ -1,7 +1,5 @@
 """Finds the host's CA certificates. The Python of a release and `requests` would each look elsewhere."""
 
-from __future__ import annotations
-
 import os
 
 from smeg.errors import LocalError

@@ -1,7 +1,5 @@
 """Creates and reads the files that the user names in a command."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Iterator

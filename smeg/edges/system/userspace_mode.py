@@ -1,7 +1,5 @@
 """Tells whether an ordinary user has a daemon with userspace networking."""
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Checks whether a path is writable. Containers and image-based systems have partly read-only file systems."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

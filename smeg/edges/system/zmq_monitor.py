@@ -1,7 +1,5 @@
 """Reads ZeroMQ's socket monitors, which report the connections of a socket."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Inspects this host's addresses and routes in the underlay, the network that carries the tunnels."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_address

@@ -1,7 +1,5 @@
 """Opens TCP connections through an HTTP proxy, with CONNECT (RFC 9110, 9.3.6) and Basic authentication."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

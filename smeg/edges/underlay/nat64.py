@@ -4,8 +4,6 @@ The prefix is derived from DNS64's AAAA records for `ipv4only.arpa` (RFC 7050), 
 router advertisements (RFC 8781).
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 import time

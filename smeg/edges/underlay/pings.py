@@ -6,8 +6,6 @@
 A mesh's access rules always allow both kinds.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

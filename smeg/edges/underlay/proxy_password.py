@@ -1,7 +1,5 @@
 """Stores the password of the HTTP proxy in the state folder, because all users can read the configuration."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from urllib.parse import quote, unquote
 

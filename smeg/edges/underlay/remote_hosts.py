@@ -3,8 +3,6 @@
 Packets with the fwmark `DIRECT_MARK` bypass an exit node, and those with `EXIT_MARK` take it.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

@@ -4,8 +4,6 @@ Calls never block: they return the addresses known so far. So a name that does n
 published it. Expired entries are refreshed on use, and served stale until a lookup succeeds.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time

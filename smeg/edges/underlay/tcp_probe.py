@@ -1,7 +1,5 @@
 """Tests whether any of several IPv6 endpoints accepts a TCP connection, using non-blocking connects in parallel."""
 
-from __future__ import annotations
-
 import errno
 import select
 import socket

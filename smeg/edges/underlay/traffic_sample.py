@@ -1,7 +1,5 @@
 """Samples packet headers on an interface with an AF_PACKET socket, to learn which addresses are in active use."""
 
-from __future__ import annotations
-
 import socket
 from ipaddress import IPv6Address
 

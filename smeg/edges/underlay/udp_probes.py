@@ -1,7 +1,5 @@
 """Sends UDP probes from ephemeral ports, bypassing the tunnels, and collects the replies without blocking."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterable
 from contextlib import suppress

@@ -4,8 +4,6 @@ Routes do not show all of them. Other parts of a company's 10.0.0.0/8 are often 
 user who creates the mesh may be logged in from there.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv4Network

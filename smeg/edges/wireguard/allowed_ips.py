@@ -9,8 +9,6 @@ left alone until a mesh needs them. WireGuard does not record who added a prefix
 already has counts as foreign: the previous daemon may have assigned it, for a subnet that has been withdrawn since.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Network, IPv6Network

@@ -3,8 +3,6 @@
 `auto` never falls back to `dry-run`, because a mesh without traffic must not look like a working one.
 """
 
-from __future__ import annotations
-
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.edges.wireguard.kernel import KernelBackend
 from smeg.edges.wireguard.userspace import UserspaceBackend

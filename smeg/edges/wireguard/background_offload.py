@@ -1,7 +1,5 @@
 """Updates the nftables relay table (`RelayOffload`) on a worker thread, so that relaying never waits for `nft`."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 from concurrent.futures import Future, ThreadPoolExecutor

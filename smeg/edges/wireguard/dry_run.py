@@ -3,8 +3,6 @@
 As in the real backends, each allowed IP belongs to one peer, and port 0 means any port. Nothing on the host changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import IPv6Network
 from zlib import crc32

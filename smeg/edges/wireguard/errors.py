@@ -1,7 +1,5 @@
 """Builds the errors that all WireGuard backends share: for an errno value, disabled IPv6, or an invalid name or MTU."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 The kernel coalesces UDP if the receiving socket has set UDP_GRO, or for all ports if the NIC has `rx-gro-list` on.
 """
 
-from __future__ import annotations
-
 import ctypes
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """Implements what the kernel and userspace WireGuard backends share: the link, its addresses and its routes."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, closing

@@ -4,8 +4,6 @@ Peers are split across messages, because a netlink attribute holds at most 64 Ki
 is adopted with its peers, so its tunnels keep working. An interface with another key is foreign, and is never changed.
 """
 
-from __future__ import annotations
-
 import struct
 import time
 from collections.abc import Iterable, Iterator, Mapping

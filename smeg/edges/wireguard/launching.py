@@ -4,8 +4,6 @@ Only root can create a socket in /run/wireguard, and on some hosts only root can
 daemon gets both from its root helper, and passes them to wireguard-go as file descriptors.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -7,8 +7,6 @@ CAP_NET_RAW. The WireGuard device actor and the Relay actor each have their own 
 Relaying in userspace is slow, so established flows are offloaded to nftables in the kernel (`relay_offload.py`).
 """
 
-from __future__ import annotations
-
 import errno
 import re
 import socket

@@ -1,7 +1,5 @@
 """Converts WireGuard's encoding of preshared keys, in which all zeros mean "no key"."""
 
-from __future__ import annotations
-
 from smeg.documents.keys import KEY_BYTES, Secret
 
 NO_KEY = Secret(bytes(KEY_BYTES))

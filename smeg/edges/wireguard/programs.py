@@ -3,8 +3,6 @@
 It also defines the paths and the stop timeout that the daemon and its root helper share for these processes.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -7,8 +7,6 @@ A *proxy* is a local UDP endpoint on loopback through which WireGuard reaches a 
 from one, or lead to one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from contextlib import closing

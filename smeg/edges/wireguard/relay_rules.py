@@ -14,8 +14,6 @@ A packet of the same size for another receiver can hide inside a bulk flow's bat
 a batch starts with such a packet, the sender is put into `_SUSPENDED_SET`, which suspends its offload.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv4Address, IPv6Address

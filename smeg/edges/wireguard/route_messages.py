@@ -4,8 +4,6 @@
 A rule's unset fields are 0 or empty, or `ANY` where 0 is a valid value. *Foreign* rules are those of other programs.
 """
 
-from __future__ import annotations
-
 from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface, ip_network
 from socket import AF_INET
 

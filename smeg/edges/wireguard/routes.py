@@ -12,8 +12,6 @@ Requests to that address come through the subnet router, so the requester's Wire
 With the mesh routes out of the main table, such replies follow the LAN's routes instead of the direct tunnel.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from ipaddress import IPv6Network
 from itertools import product

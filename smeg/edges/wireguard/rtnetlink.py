@@ -3,8 +3,6 @@
 `route_messages.py` encodes and decodes the messages. A `family` argument is an IP version, 4 or 6.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from ipaddress import IPv4Interface, IPv6Interface, ip_address

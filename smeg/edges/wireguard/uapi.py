@@ -4,8 +4,6 @@
 validated strictly, but unknown keys are ignored, because newer implementations add some.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

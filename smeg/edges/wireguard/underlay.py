@@ -1,7 +1,5 @@
 """Gives a WireGuard interface its access to the underlay network: name resolution, probes and the raw UDP port."""
 
-from __future__ import annotations
-
 import socket
 from ipaddress import IPv4Address, IPv6Address
 

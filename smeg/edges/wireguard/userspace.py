@@ -6,8 +6,6 @@ derived from the key, proves ownership instead. `open` then fails and ends the p
 a new process. `close` stops the process and removes its socket file. Foreign processes are never touched.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

@@ -1,7 +1,5 @@
 """Detects slow (outdated) versions of wireguard-go, both running and installed."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable

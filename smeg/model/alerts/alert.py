@@ -3,8 +3,6 @@
 Members choose their own names. So a name is sent only as a DNS label, which cannot be a mention, a link or markup.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Literal

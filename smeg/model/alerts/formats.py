@@ -4,8 +4,6 @@ A known URL decides, because some services answer 2xx to a body that they then d
 if it refuses that. Self-hosted services are known by their paths, which a reverse proxy may prefix.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from enum import Enum

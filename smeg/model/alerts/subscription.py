@@ -1,7 +1,5 @@
 """Describes what a sender was asked to report, and what it remembers across restarts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec import Struct

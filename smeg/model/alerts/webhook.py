@@ -3,8 +3,6 @@
 The URL's login, path and query are a password, so no text or error of this module contains them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from string import punctuation
 from typing import Literal

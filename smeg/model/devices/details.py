@@ -4,8 +4,6 @@ The device's peer publishes one annex per device, beside its device list, whose 
 `export --static` has none. *File* means the WireGuard config file. A spare peer has its own.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -4,8 +4,6 @@ The log is a ring buffer of annexes, its *segments*, and is stored nowhere else.
 the ring is full, a new segment replaces the oldest. Only the peer signs the log, so it proves no admin's command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum
 from typing import Annotated

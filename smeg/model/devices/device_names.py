@@ -4,8 +4,6 @@ NAME matches every device with that name. A member with the same name takes prec
 name by adding a device. NAME.PEER matches one device. PEER is the primary peer, even while the spare peer serves it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv6Address
 

@@ -9,8 +9,6 @@
 Every member drops an evicted device, even if the device's own peer does not.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Iterable
 from functools import lru_cache

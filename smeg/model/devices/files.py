@@ -5,8 +5,6 @@ when it is outdated (`actors/control/reports/members/device_files.py`). The `spa
 file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import ip_address
 from typing import Annotated

@@ -8,8 +8,6 @@ As in 1.9.0, the annex `LABEL` has the devices that are in the peer's device lis
 The others are spread over `_SHARDS`.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Container, Mapping
 

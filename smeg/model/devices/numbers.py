@@ -8,8 +8,6 @@ If two devices still collide, the better `Tenure` wins, then the earlier timesta
 fixes its address, so the loser has only IPv6, as has a device whose address is outside the mesh's current network.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Mapping
 from functools import lru_cache

@@ -4,8 +4,6 @@ A WireGuard key cannot sign. So `device add` derives it from an Ed25519 key, whi
 peer, and is then discarded. Anybody can convert the Ed25519 public key to X25519, and compare it with the device's key.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from nacl.bindings import (

@@ -1,7 +1,5 @@
 """Defines what a host has recorded of the connections that arrived from one mesh: only addresses and numbers."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Describes the traffic of a mesh that foreign firewalls (firewalld, ufw, Docker) must allow, including DNS."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
 from msgspec import Struct

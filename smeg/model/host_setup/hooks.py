@@ -4,8 +4,6 @@ A command line is split as a shell would split it, but run without a shell. Noth
 comes from other members, except the name of the mesh, which is a DNS label.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Mapping

@@ -3,8 +3,6 @@
 `DIRECT_MARK` is the fwmark on WireGuard's own packets, which must bypass the tunnels.
 """
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address
 from typing import Literal
 

@@ -4,8 +4,6 @@ Every table has to load with the oldest nftables and Linux in `docs/guides/insta
 `/etc/protocols` and `/etc/services`, which a minimal system lacks. `test_every_table.py` loads each kind.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import lru_cache

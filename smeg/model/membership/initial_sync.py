@@ -1,7 +1,5 @@
 """Defines the progress of the initial sync, in which a node without documents fetches the full state of its mesh."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 

@@ -3,8 +3,6 @@
 The request is the annex `LABEL`. An admin's daemon responds with a renewed certificate.
 """
 
-from __future__ import annotations
-
 import msgspec
 from msgspec import Struct
 

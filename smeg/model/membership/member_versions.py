@@ -1,7 +1,5 @@
 """Refuses a feature that the members with 1.9.0 lack."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from smeg.documents.keys import NodeKey

@@ -9,8 +9,6 @@ Members choose their names, aliases and device names, but not their ids, so ids 
 Under rules 2 and 3, only the matches with the lowest `rank` count. Callers refuse a text that still has several.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections import defaultdict

@@ -4,8 +4,6 @@ Admins sign expiries and ephemeral invitations, so no member can forge its rank.
 the age of a claim, rest on what the claimants say.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from enum import IntEnum
 

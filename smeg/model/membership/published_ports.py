@@ -3,8 +3,6 @@
 The body is a version byte, and two bytes for each port. It serves only diagnostics.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from smeg.documents.annex_readers import reads_bytes

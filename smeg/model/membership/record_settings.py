@@ -1,7 +1,5 @@
 """Turns the daemon's configuration into the fields of this node's signed record in a mesh: name, role and endpoints."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from enum import StrEnum
 

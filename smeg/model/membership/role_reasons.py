@@ -1,7 +1,5 @@
 """Explains to users why a member is a client or a peer, from its node record and its certificate."""
 
-from __future__ import annotations
-
 from smeg.documents.certificates import Role
 from smeg.documents.records import Member
 

@@ -1,7 +1,5 @@
 """Defines what the daemon passes to a mesh's actors at their start: how the node enters the mesh, and its keys."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 from msgspec import Struct

@@ -5,8 +5,6 @@ limited number. So the budget is divided equally among the neighbours, and again
 that advertises too much, or pretends that nodes beyond it do, only exhausts its own share.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 from itertools import chain, zip_longest

@@ -4,8 +4,6 @@ The bridges on the routes have most of their issuers in common, so each certific
 only once. This module checks only the syntax; `member_advertisements.py` verifies the signatures.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import IPv6Network

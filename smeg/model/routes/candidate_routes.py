@@ -1,7 +1,5 @@
 """Defines a candidate route, which the routing table chooses from, and `routes` and `why` report on."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey

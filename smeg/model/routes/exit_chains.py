@@ -7,8 +7,6 @@ so all exits converge, even after concurrent commands or a partition. Two rules 
 2. An exit that may use any exit never uses one whose chain is *open* (ends in "any"), which might choose it in turn.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

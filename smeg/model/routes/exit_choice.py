@@ -1,7 +1,5 @@
 """Defines the runtime override of `smeg-cli exit`, and the addresses of the chosen exit node's resolver."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 

@@ -3,8 +3,6 @@
 The routers of one subnet probe each other there (`actors/host/lan_monitor.py`). IPv4 subnets are IPv4-mapped prefixes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
 from itertools import islice

@@ -12,8 +12,6 @@ A node knows only the prefix of another mesh, not its members. So the prefix is 
 the first bits of the interface id, which is itself a hash. A node's position in a mesh is the part with its address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from hashlib import blake2b

@@ -4,8 +4,6 @@ A network counts as down soon after probes fail, because an exit node without an
 traffic. It counts as up again only after a while, so that a flapping uplink does not move traffic back and forth.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 

@@ -3,8 +3,6 @@
 A *site* is a name that tells equal subnets at different locations apart. A *mapped subnet* is 1:1 NATed to a real one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 

@@ -1,7 +1,5 @@
 """Defines the routing policy: what a node advertises and accepts in each mesh, and which meshes it bridges."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Network

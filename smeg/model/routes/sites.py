@@ -3,8 +3,6 @@
 A *site* names where a subnet is. A `Location` is a (site, subnet) pair, and may have a mapped subnet (1:1 NAT).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import IPv4Address, IPv4Network
 

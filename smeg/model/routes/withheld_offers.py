@@ -8,8 +8,6 @@ that await their checks after a restart, the configured mapped subnets of all th
 routers in another mesh are offline.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address

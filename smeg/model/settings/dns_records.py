@@ -8,8 +8,6 @@ Each host chooses the zone of its meshes (`dnsZone`). So the *key* of a name is 
 | `office.lan.`, `*.lab.example.org.` | external: used only if the host's owner has accepted the domain |
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Reports which version of the access rules a member enforces, or why it cannot: in an annex, and in `status`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Defines the health check of a service, and its notation in `name add --check` and in the service's entry."""
 
-from __future__ import annotations
-
 import re
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Tracks the tags of all members, and who is a guest, without looking at all members after each change."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import IPv6Address
 

@@ -12,8 +12,6 @@ The result depends only on the documents and a `SettingsClock`. Clocks differ, s
 whether a change was dated in the future or a trial has ended (`actors.mesh.admin.setting_copies`). It overrides clocks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from functools import cached_property
 from typing import Any, cast

@@ -6,8 +6,6 @@ overwrites it. Among concurrent writes a tombstone wins, and otherwise the later
 The value is compressed JSON. It lists each admin and each target once, and the writes refer to these lists by index.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence

@@ -9,8 +9,6 @@
 | `sso-state--sign-in` | Her leases are not extended until she signs in again. |
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ alone, and so does not undo a concurrent removal.
 No item counts without the entry `~open`. Ending a reach removes that, and so wins over concurrently added items too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from msgspec import Struct

@@ -10,8 +10,6 @@
 A change replaces the changes that its admin had seen. Concurrent changes all apply, so the stricter one wins.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b32decode
 from functools import reduce

@@ -3,8 +3,6 @@
 A *trial* is a change that rolls back unless it is confirmed. `smeg.acl.signed_rules` writes and parses the value.
 """
 
-from __future__ import annotations
-
 import re
 import zlib
 from contextlib import suppress

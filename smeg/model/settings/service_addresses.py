@@ -10,8 +10,6 @@ would turn the check for a database's primary into one that a standby passes. So
 the second, which 1.9.0 only forwards.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Mapping, Sequence
 from enum import StrEnum

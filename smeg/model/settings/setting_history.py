@@ -5,8 +5,6 @@ shown only after it was read and checked. A version may be a *copy*, in which a 
 again under a higher number. All functions share one signature, so some do not use `member_name`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 

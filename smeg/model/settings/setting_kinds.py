@@ -10,8 +10,6 @@ A new kind needs three things (for an example, see `addressing/ipv4.py` and `act
 Members store and forward a setting that they do not know.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum, auto
 from functools import partial

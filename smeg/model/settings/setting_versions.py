@@ -35,8 +35,6 @@ Stored versions that 1.2.0 has signed have no `causal_context`, and cannot be re
 `_legacy_rollback` estimate what they mean.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from functools import lru_cache
 

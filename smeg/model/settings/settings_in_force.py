@@ -4,8 +4,6 @@ The object is reused, with its caches, as long as the admins' documents and the 
 from `replace` merges only the settings that have changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cached_property
 

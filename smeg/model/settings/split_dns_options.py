@@ -6,8 +6,6 @@ An entry is keyed by the domain and by the *write*, the (admin, version) that la
 it lapses when any admin sets that record again. Entries are immutable, so concurrent versions merge by set union.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Sequence
 from functools import lru_cache

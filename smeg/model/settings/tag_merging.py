@@ -8,8 +8,6 @@ overwrites it. A stored version that 1.2.0 has signed lists only the granted tag
 `admission_id` (`entrance` in the JSON) ties the tags to one membership. It is the hash of the invitation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any

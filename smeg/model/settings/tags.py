@@ -10,8 +10,6 @@ A `MergedState` is a multi-value register. Its `settings` are all signed version
 one in force, and `concurrent` are the changes that no other change supersedes.
 """
 
-from __future__ import annotations
-
 from base64 import b32decode
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Defines what is wrong with the files of the state folder. `smeg/edges/disk/state_files.py` says what follows."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from msgspec import Struct

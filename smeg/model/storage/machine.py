@@ -3,8 +3,6 @@
 A state on another machine is a clone's, or that of a moved disk or a recreated container. Only a duplicate shows which.
 """
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 HOURS_UNTIL_ADOPTION = 7 * 24

@@ -3,8 +3,6 @@
 It is stored outside the database, so it reveals lost documents. `actors/membership/recovery.py` keeps it up to date.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Defines the persistent state of one mesh as a value. `smeg.edges.disk` reads and writes it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from msgspec import Struct

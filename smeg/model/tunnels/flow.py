@@ -1,7 +1,5 @@
 """Describes one direction of a relayed WireGuard session, as the kernel forwards it, and the marks on batches."""
 
-from __future__ import annotations
-
 from math import ceil
 
 from msgspec import Struct

@@ -4,8 +4,6 @@ An `InterfaceState` is an interface as it is (`Backend.read`) or as it should be
 `smeg/model/tunnels/operations.py` compares the two, and returns the `Operation`s that lead from one to the other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum
 from ipaddress import IPv6Interface, IPv6Network

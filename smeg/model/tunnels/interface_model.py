@@ -3,8 +3,6 @@
 A prefix belongs to one peer only. Like WireGuard, the model silently takes it from its owner if another peer gets it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 

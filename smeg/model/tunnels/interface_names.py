@@ -1,7 +1,5 @@
 """Builds recognisable interface names within the 15 bytes that Linux allows."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from smeg.model.tunnels.interface import MAX_INTERFACE_NAME

@@ -9,8 +9,6 @@ may know several, because a member tests all published endpoints. A handshake th
 receiver ignores the copies, and its response shows which address works.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 

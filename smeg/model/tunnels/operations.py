@@ -6,8 +6,6 @@ a peer that loses a prefix is changed before the peer that gains it, and no oper
 If there are new routes, they are added before old ones are removed, so what stays reachable always has a route.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv6Network
 from itertools import groupby

@@ -3,8 +3,6 @@
 `smeg/paths/choice.py` chooses the path from this state. A working default path has `DEFAULT_STATE`.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Declares the daemon's raw access to WireGuard's UDP port. The daemon and the simulator each implement it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple, Protocol
 

@@ -1,7 +1,5 @@
 """Describes the result of comparing a client's relay with its standby."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from msgspec import Struct

@@ -3,8 +3,6 @@
 The estimate is TCP's SRTT and RTTVAR (RFC 6298), which the kernel keeps for every connection.
 """
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 MIN_RTO = 0.2

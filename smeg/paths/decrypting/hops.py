@@ -6,8 +6,6 @@ disagree about who is alive. A relay drops out of such a path if the nodes befor
 tunnel.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 

@@ -1,8 +1,6 @@
 """The Node actor with a real state folder and a virtual clock: when a damaged mesh stops and starts, and what applies
 while the file of a runtime override is damaged."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """When the Node actor serves DNS to devices."""
 
-from __future__ import annotations
-
 import sys
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """The end of a daemon: the order in which its actors end, how long that takes at most, and that nothing is left."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from importlib.resources import files

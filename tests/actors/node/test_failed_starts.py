@@ -1,7 +1,5 @@
 """An actor that cannot read the host's state at its start is shown in `status`, and started again."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

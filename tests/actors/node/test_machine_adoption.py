@@ -1,7 +1,5 @@
 """A state becomes that of its new machine after a week of running without a duplicate."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from actors.node.machine_adoption import HOUR, MachineAdoption

@@ -1,7 +1,5 @@
 """The next daemon reads from the state folder what `share`, `exit` and `rename` have set."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

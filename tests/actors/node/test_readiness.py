@@ -1,7 +1,5 @@
 """The daemon reports readiness once: when each actor has set up each mesh, or at the time limit."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.node.readiness import READY_TIMEOUT, Readiness

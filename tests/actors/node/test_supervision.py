@@ -1,7 +1,5 @@
 """Actors that fail, also at unlikely moments: which actors are started again, and which are left alone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any

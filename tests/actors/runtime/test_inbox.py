@@ -1,7 +1,5 @@
 """In an inbox, a newer state replaces an older one. Nothing that an actor relies on is lost or reordered by that."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

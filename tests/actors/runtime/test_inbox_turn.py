@@ -1,7 +1,5 @@
 """A Gossip actor whose inbox is never empty still turns to its sockets."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 from actors.runtime.inbox_turn import InboxTurn

@@ -1,7 +1,5 @@
 """The log has one line for each event, as text or JSON, and no value in it can be mistaken for something else."""
 
-from __future__ import annotations
-
 import json
 import logging
 import re

@@ -1,7 +1,5 @@
 """pykka runs the actors of the daemon: it delivers their messages, and ends them."""
 
-from __future__ import annotations
-
 import logging
 import os
 import threading

@@ -1,7 +1,5 @@
 """An actor's states are sent when they have changed. Its problems are such a state, and end with their cause."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

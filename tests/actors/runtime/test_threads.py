@@ -1,7 +1,5 @@
 """The production runtime with real threads and real clocks. No test here sleeps: every wait is for an event."""
 
-from __future__ import annotations
-
 import os
 import threading
 import time

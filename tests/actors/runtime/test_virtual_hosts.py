@@ -1,7 +1,5 @@
 """Simulated machines that stop, resume, and have clocks that drift."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 import pytest

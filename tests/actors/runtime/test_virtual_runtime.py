@@ -1,7 +1,5 @@
 """The deterministic runtime: equal seeds give equal runs, and an error comes with its time and its actor."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

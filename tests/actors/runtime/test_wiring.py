@@ -1,7 +1,5 @@
 """The table of listeners has no row that nobody uses, and no listener that no message reaches."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

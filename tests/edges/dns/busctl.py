@@ -1,7 +1,5 @@
 """A `busctl` that answers as systemd-resolved does. Debian's stable releases have no version with delegates."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Queries go to the host's resolvers in turn, by UDP and TCP. Only the test moves the clock."""
 
-from __future__ import annotations
-
 import select
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The daemon's own DNS queries get answers that no honest server gives."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from ipaddress import ip_address
 

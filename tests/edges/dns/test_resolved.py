@@ -3,8 +3,6 @@
 The tests replace resolvectl with a program that records how it was called.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

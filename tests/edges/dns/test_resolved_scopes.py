@@ -1,7 +1,5 @@
 """A name in the domain of a `.dns-delegate` file goes to that file's server, or to none."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The parts of the firewall tests that run on a host of their own, because they read or change its firewall."""
 
-from __future__ import annotations
-
 import io
 import logging
 import subprocess

@@ -1,7 +1,5 @@
 """The rules with which Docker 28 protects its containers are reported exactly when they stop a member's packets."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from contextlib import closing

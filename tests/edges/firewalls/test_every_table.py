@@ -3,8 +3,6 @@
 `make test` runs this on the kernel of its machine. With the marker `kernel` it also runs on an older one.
 """
 
-from __future__ import annotations
-
 import sys
 
 import pytest

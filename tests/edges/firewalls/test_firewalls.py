@@ -1,7 +1,5 @@
 """Firewalls as people have them, and the packets that they let pass once smegmesh has opened them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import closing

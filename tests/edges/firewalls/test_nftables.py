@@ -1,7 +1,5 @@
 """A table of nftables is restored when another program changes it, and is otherwise left alone."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -1,7 +1,5 @@
 """When nftables refuses a table, the host does what it still can, and knows what that is."""
 
-from __future__ import annotations
-
 import os
 import sys
 

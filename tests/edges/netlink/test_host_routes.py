@@ -1,7 +1,5 @@
 """Whether a host reaches the networks that its node offers, and how directly."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address, IPv6Network
 
 import pytest

@@ -1,8 +1,6 @@
 """The kernel reports at once that somebody has changed a setting of the host that meshes need, and reports nothing
 else."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.edges.netlink.watch_checks import check_address_watch, check_host_watch

@@ -1,7 +1,5 @@
 """The checks of `test_host_watch.py`. They change the network, so they run on a host of their own."""
 
-from __future__ import annotations
-
 import select
 import subprocess
 from functools import partial

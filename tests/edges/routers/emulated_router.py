@@ -1,7 +1,5 @@
 """A router whose answers a test chooses byte by byte. No packet is sent."""
 
-from __future__ import annotations
-
 import io
 import struct
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The part of `test_port_mapping.py` that runs on the host behind the router."""
 
-from __future__ import annotations
-
 from smeg.client.codes.code_offering import offer_token, request_port_mapping
 from smeg.documents.endpoints import Endpoint
 

@@ -1,7 +1,5 @@
 """Whatever a router answers, the ports are opened or the error names the router."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.documents.endpoints import Endpoint

@@ -1,7 +1,5 @@
 """How a host has a router forward ports to it, with a real router in a network of its own."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -1,7 +1,5 @@
 """However slowly a router answers, a request for a port ends. The router is emulated on loopback."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

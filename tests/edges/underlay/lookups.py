@@ -1,7 +1,5 @@
 """Lookups that tests run on a host of their own, with its routes and its /etc/hosts."""
 
-from __future__ import annotations
-
 import pathlib
 import queue
 import socket

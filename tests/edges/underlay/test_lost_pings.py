@@ -1,7 +1,5 @@
 """A test of a tunnel survives the loss of its first requests. The link and the clock are fakes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from math import inf
 

@@ -1,7 +1,5 @@
 """Which addresses stand for IPv4 ones behind a NAT64, and when a host uses them."""
 
-from __future__ import annotations
-
 import sys
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from unittest.mock import Mock, patch

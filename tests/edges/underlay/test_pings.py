@@ -1,7 +1,5 @@
 """Single echo requests, on the loopback interface of a host of their own."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.edges.underlay.pings import ping_once

@@ -1,7 +1,5 @@
 """The order in which a host tries the addresses of another host, tested on hosts of their own. Nothing is sent."""
 
-from __future__ import annotations
-
 import math
 import queue
 import time

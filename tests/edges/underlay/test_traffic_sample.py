@@ -1,7 +1,5 @@
 """Which pings count as use of a tunnel. The loopback interface of a namespace stands for the tunnel."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """An admin's commands for services in a simulated mesh, and what its members know of them."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network
 
 from smeg.model.mesh_facts import MeshFacts

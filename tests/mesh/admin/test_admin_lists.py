@@ -1,7 +1,5 @@
 """The lists that an admin's daemon signs every ten minutes."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.membership.core import Membership

@@ -1,7 +1,5 @@
 """Several admins in a simulated mesh: the requests of `smeg-cli admin`, and their effects on all nodes."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.simulated.simulation import Host, World

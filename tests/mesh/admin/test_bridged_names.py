@@ -1,7 +1,5 @@
 """An admin names a machine that is two bridges away."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address
 from typing import Any
 

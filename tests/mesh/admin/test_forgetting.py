@@ -1,7 +1,5 @@
 """An admin forgets dead members, in virtual time: their token goes on working, and nobody that lives is lost."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Admins give names: what is refused, and what counts when two admins do not know of each other."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from pathlib import Path
 

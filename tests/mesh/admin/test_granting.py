@@ -1,7 +1,5 @@
 """The rights of a member can be changed while it is in the mesh, and nothing else changes with them."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 
 import pytest

@@ -1,7 +1,5 @@
 """A token ends when an admin cancels it, or when it expires. Then nobody can join with it, but its users stay."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Admins choose the IPv4 network of a mesh, and whether all members have an address in it."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network
 
 import pytest

@@ -1,7 +1,5 @@
 """A machine is rebuilt under its old name. The commands say what still refers to the old one, and how to fix that."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,8 +1,6 @@
 """A mesh goes on for years after its admins are gone. Only members that the others have not seen for a year are
 removed."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.simulated.simulation import Host, World

@@ -1,7 +1,5 @@
 """Rules spread to all members, and give way to the former ones after a trial."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

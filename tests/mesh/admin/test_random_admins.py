@@ -4,8 +4,6 @@ Afterwards all members enforce the same rules, those are a person's last ones, a
 model keeps the whole history, which no member has.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from random import Random
 

@@ -1,7 +1,5 @@
 """Memberships last for years if an admin's daemon is up now and then. If none is, the nodes warn their users."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.simulated.simulation import Host

@@ -1,7 +1,5 @@
 """Revocations and ends in simulated meshes: they bind without their holder, and without an admin."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.membership.core import Membership

@@ -1,7 +1,5 @@
 """Expired tokens leave nothing behind when their last user is gone, and never work again."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 import pytest

@@ -1,7 +1,5 @@
 """An admin defines service addresses: their addresses, their providers, and what is refused."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from hashlib import blake2b
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """The signed entry is the only permission for a service's address, so a service ends only when an admin ends it."""
 
-from __future__ import annotations
-
 import random
 from ipaddress import IPv4Network
 

@@ -1,7 +1,5 @@
 """The removal of an admin that has signed more documents than a removal can list."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.mesh.admin import admins

@@ -1,7 +1,5 @@
 """Admins that change rules and tags without knowing of each other: the later change stays, and the admins are told."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.errors import LocalError

@@ -1,7 +1,5 @@
 """A simulated mesh of an admin and workers, which may die."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

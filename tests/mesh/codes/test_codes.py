@@ -1,7 +1,5 @@
 """Short codes: typing errors are understood or corrected, and a stranger gets three guesses at 65,536 passwords."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,8 +1,6 @@
 """A host learns its address from what other members see. Two of them have to agree, so a single liar changes
 nothing."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 import pytest

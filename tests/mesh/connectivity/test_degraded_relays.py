@@ -1,7 +1,5 @@
 """What a client does about a relay that has lost a comparison, and when it returns to one that has failed."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.control.reports.events.relay_events import describe_decision

@@ -1,7 +1,5 @@
 """The relay and other peers that a client names in its own record, and which changes it has to publish at once."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Network
 
 from actors.mesh.connectivity.own_relay import REFUTATION_WAIT, RETURN_AFTER, OwnRelay

@@ -1,7 +1,5 @@
 """The role and the endpoints that a node puts into its record."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.mesh.connectivity.own_role import OwnRole

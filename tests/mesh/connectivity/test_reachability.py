@@ -1,7 +1,5 @@
 """Other members test whether a node can be dialled. This is tested in virtual time, with members that may be wrong."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from random import Random

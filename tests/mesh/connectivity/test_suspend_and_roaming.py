@@ -1,7 +1,5 @@
 """A sleep or a move is noticed once, and a host that is only slow has not slept."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 from actors.gossip.suspend_and_roaming import REPORTED_MOVE_INTERVAL, SuspendAndRoamingDetector

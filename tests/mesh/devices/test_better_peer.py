@@ -1,7 +1,5 @@
 """A node behind NAT names a peer that devices can reach."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.mesh.devices.better_peer import better_peer

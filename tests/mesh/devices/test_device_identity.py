@@ -1,7 +1,5 @@
 """Only admins give tags to devices, and the tags belong to one device of one peer."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.mesh.added_devices import KEY, add, seen

@@ -1,7 +1,5 @@
 """An evicted or expired device stays out, whatever becomes of the admin or of a clock."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.mesh.admin import evicting_devices

@@ -1,7 +1,5 @@
 """The static clients of a peer stay within one annex."""
 
-from __future__ import annotations
-
 import pytest
 
 from actors.membership.core import Membership

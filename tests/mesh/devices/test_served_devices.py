@@ -3,8 +3,6 @@
 The simulated hosts have no tunnels, so most tests report handshakes in place of the WireGuard device actor.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Only a fresh answer that is sealed with the keys of the node proves a duplicate identity."""
 
-from __future__ import annotations
-
 import os
 from random import Random
 

@@ -1,7 +1,5 @@
 """A restored node that meets no member signs no record, because its backup may have a key that was ended since."""
 
-from __future__ import annotations
-
 import pytest
 
 from scenarios.simulated.fakes import Console

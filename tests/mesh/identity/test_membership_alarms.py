@@ -1,7 +1,5 @@
 """The warnings for a user whose certificate no admin has renewed."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 from actors.mesh.identity.membership_alarms import MembershipAlarms, expiry_warning

@@ -1,7 +1,5 @@
 """A backup is restored in a simulated mesh that has moved on: the node has other devices, or another certificate."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

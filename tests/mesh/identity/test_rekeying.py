@@ -1,8 +1,6 @@
 """A node replaces its WireGuard key: for a while it can be reached with both keys, and nothing else about it
 changes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """A node whose state folder was restored from a backup: other members know newer documents of it than its own disk."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

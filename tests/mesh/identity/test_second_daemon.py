@@ -1,8 +1,6 @@
 """Two daemons run with the same state: the user gets an alarm, they do not outbid each other without end, and the
 alarm ends when one of them is gone."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

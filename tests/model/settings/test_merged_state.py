@@ -1,7 +1,5 @@
 """Versions without a causal context count as they did in 1.2.0, and an unreadable context does no harm."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The value of the setting with the DNS records. `tests/mesh/admin/test_giving_names.py` has admins that disagree."""
 
-from __future__ import annotations
-
 import zlib
 from ipaddress import IPv6Address
 from random import Random

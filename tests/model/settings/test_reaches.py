@@ -1,7 +1,5 @@
 """Concurrent changes of a reach merge item by item, and a removal wins."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The example in the description of `smeg/model/settings/setting_versions.py`."""
 
-from __future__ import annotations
-
 from smeg.documents.signed_settings import Setting
 from smeg.documents.version_vectors import CausalContext
 from smeg.model.settings.merged_state import NO_CLOCK, MergedState

@@ -1,7 +1,5 @@
 """A tag that is not valid is refused, with the tag that was probably meant."""
 
-from __future__ import annotations
-
 import pytest
 
 from smeg.errors import LocalError

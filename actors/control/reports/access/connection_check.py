@@ -4,8 +4,6 @@ Rules apply to entities: members, devices and networks. A `Side` is the entity a
 entity stands in for a tag or a network that nobody has yet. `Kind.OUTSIDE` is an unshared network, like another mesh.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from shlex import quote
 

@@ -1,7 +1,5 @@
 """Completes the verdict of `why SOURCE internet` under rules with `via`, which differs between the exit nodes."""
 
-from __future__ import annotations
-
 from smeg.acl.access import Access, indexes
 from smeg.acl.entities import Kind
 from smeg.acl.exit_access import distinct_exits, offering, onward_grants

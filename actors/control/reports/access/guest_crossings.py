@@ -1,7 +1,5 @@
 """Applies a bridge's check of guests (`smeg/acl/crossings.py`) to the answers of `smeg-cli why`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from actors.control.reports.access.connection_check import find_hosts

@@ -1,7 +1,5 @@
 """Selects one page of this node's connection log, as the answer to the question `connections`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 from ipaddress import ip_address, ip_network

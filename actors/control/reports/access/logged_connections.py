@@ -4,8 +4,6 @@ The member is not trusted. Its addresses are parsed, and never shown as sent. A 
 the member does not protect its destination, so a member can lie only about itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from ipaddress import ip_address, ip_network
 

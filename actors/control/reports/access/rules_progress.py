@@ -1,7 +1,5 @@
 """Tells a waiting command how far new access rules (ACL) have got. It polls, so the answers are small."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from actors.control.reports.access.rules import RulesReport

@@ -4,8 +4,6 @@ The fields are an allowlist, so a secret argument of a new command stays out of 
 commands' arguments and responses in `smeg/commands/`. Their values are copied without being interpreted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 _LOGGED_ARGUMENTS = (

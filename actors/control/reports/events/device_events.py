@@ -1,7 +1,5 @@
 """Derives events such as `device-added` by diffing the annexes in which peers list their devices and handshakes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from actors.control.reports.shared.mesh_view import MeshView

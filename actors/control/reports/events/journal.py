@@ -4,8 +4,6 @@ The journal gets each message just before the mesh's `MeshView` does. Events hav
 asks for those from a number on, so the daemon keeps no state for its clients. A mesh's initial state causes no events.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv6Network

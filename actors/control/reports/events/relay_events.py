@@ -1,7 +1,5 @@
 """Words the event `relay`: what a client has seen of its relay, and why it leaves or keeps it."""
 
-from __future__ import annotations
-
 from math import ceil
 
 from smeg.model.tunnels.relay_comparison import Comparison, Decision, EchoCounts

@@ -7,8 +7,6 @@ Serialised fields and messages call a mapped subnet `range`. `view.table` has th
 mesh's members by key, and `view.facts.network` is its IPv4 network. `_ALL_MESHES` contains every mesh's IPv6 prefix.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cached_property
 from ipaddress import IPv4Network, IPv6Network

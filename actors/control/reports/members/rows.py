@@ -6,8 +6,6 @@ In the JSON, `first_peer` is a device's primary peer, `warm` is a client's stand
 seconds, and `wall` is Unix time. `view.table` has the members by key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from ipaddress import IPv4Address, IPv6Address
 from typing import Literal

@@ -3,8 +3,6 @@
 The official client library would add 9 MB to a daemon, so only the tests use it, to parse the output.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate

@@ -11,8 +11,6 @@ series that appears later.
 An epoch ("refresh" in the help) is a round of the roll call. A quarantined node has joined with an overused token.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping
 

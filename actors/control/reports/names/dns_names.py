@@ -3,8 +3,6 @@
 A name is shown only if it resolves to that machine alone, and the daemon has checked that this host resolves its zone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from ipaddress import IPv6Address
 

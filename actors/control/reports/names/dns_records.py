@@ -5,8 +5,6 @@ JSON, `site` names the location of a shared subnet. `undecided` names may still 
 A record is exact, a wildcard, or forwarded (a split DNS domain). Its `base` is its name without the wildcard.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv6Address
 

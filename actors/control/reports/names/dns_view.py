@@ -1,7 +1,5 @@
 """Caches the newest reports of the two actors that serve names on this host: `hosts` (/etc/hosts) and `dns`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from actors.control.reports.names.dns_records import NameServices, NamesReport

@@ -4,8 +4,6 @@ A member gets its short name, such as `web`, only if that does not clash with a 
 The `owner` of a clash is what the name resolves to. It is `MEMBER` if the member had the name first, and keeps it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 
 from actors.control.reports.names.dns_records import NameServices

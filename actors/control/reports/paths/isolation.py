@@ -4,8 +4,6 @@ If this node is a peer that can be dialled at its known address, the other membe
 gets only a note, not a problem.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from actors.control.reports.routes.exits import chosen_exit_names

@@ -5,8 +5,6 @@ descriptions. A tunnel is called silent if WireGuard sends and gets no response.
 and `view.plan` is the configuration that the WireGuard interface has now.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from math import ceil

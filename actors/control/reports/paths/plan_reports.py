@@ -1,7 +1,5 @@
 """Builds the response to `plan`: the WireGuard interface, and the changes that are due or that failures would cause."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from actors.control.reports.shared.mesh_view import MeshView

@@ -4,8 +4,6 @@ A tunnel also stops responding when one end suspends, and needs a moment to reco
 failure only after it has lasted for a while.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from math import inf
 

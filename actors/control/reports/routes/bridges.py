@@ -1,7 +1,5 @@
 """Lists the meshes that this node bridges, and what keeps connections from crossing, for `smeg-cli bridge`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv6Network
 from itertools import permutations

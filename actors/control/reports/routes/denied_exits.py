@@ -1,7 +1,5 @@
 """Explains why the access rules keep this node from its exit nodes: for `status`, `why`, and to refuse `exit use`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from actors.control.reports.routes.exits import chosen_exits, exit_nodes, exits_in_use

@@ -1,7 +1,5 @@
 """Reports the subnets that members share in two meshes of this node, because its real addresses reach only one."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterator, Mapping
 from ipaddress import IPv4Network
 

@@ -5,8 +5,6 @@ It withholds the default route while it cannot forward traffic. In the JSON, `or
 `local_names` lets queries to the LAN's DNS server bypass the exit node. `view.table` has a mesh's members by key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from actors.control.reports.routes.withheld_offers import withheld_routes

@@ -5,8 +5,6 @@ which win if the two differ. In a row, `path` lists the meshes that a route cros
 installed for it, and `rule` the reason in words. `offers` are this node's own advertisements.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 

@@ -3,8 +3,6 @@
 Routing treats such an address as a shared subnet. Users never see it as one, so the reports on subnets leave it out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from msgspec import Struct

@@ -3,8 +3,6 @@
 Such a member publishes its reason, for example a lost uplink, in an annex. `view.table` has the members by key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from ipaddress import IPv6Address, IPv6Network
 

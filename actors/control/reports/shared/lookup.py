@@ -4,8 +4,6 @@ The precedence is that of the DNS server: node id, exact record, member, device,
 domain. A record outside its mesh's zone resolves only if this host has accepted its domain (`smeg-cli name accept`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address

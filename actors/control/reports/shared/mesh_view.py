@@ -3,8 +3,6 @@
 A new message needs a case in `MeshView.update`, and the Control actor as a receiver in `actors/runtime/wiring.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from ipaddress import IPv4Network
 from math import inf

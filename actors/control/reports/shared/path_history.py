@@ -4,8 +4,6 @@
 A member is absent if it is pruned (declared failed) or its daemon is down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from math import inf
 

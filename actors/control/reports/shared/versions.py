@@ -1,7 +1,5 @@
 """Reads and compares the version of smegmesh that a member runs, from the member's signed record."""
 
-from __future__ import annotations
-
 from smeg.documents.records import Record
 from smeg.util.program_versions import is_older_version
 from smeg.wire.versions import PROGRAM_VERSIONS, VERSION

@@ -1,7 +1,5 @@
 """Explains members that report that they have no tunnels, because they cannot enforce the access rules (ACL)."""
 
-from __future__ import annotations
-
 from actors.control.reports.shared.mesh_view import MeshView
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem

@@ -1,7 +1,5 @@
 """Remembers which admins have asked this member questions, for `status` and the log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from actors.control.reports.shared.mesh_view import MeshView

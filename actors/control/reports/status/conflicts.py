@@ -1,7 +1,5 @@
 """Reports contested names, IPv4 addresses and mapped subnets: to the claimants, and all of them to admins."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from ipaddress import IPv6Address
 from itertools import islice

@@ -5,8 +5,6 @@ digest covers the whole replica, so an equal one proves that the member has ever
 mesh are not checked. They get each change by the same gossip, and anti-entropy repairs what that misses.
 """
 
-from __future__ import annotations
-
 from actors.control.reports.shared.mesh_view import MeshView
 from smeg.commands.meshes import Convergence
 from smeg.documents.keys import NodeKey

@@ -3,8 +3,6 @@
 Commands refuse to introduce such a feature. But it may be older than the upgrade, or a member may join or roll back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from actors.control.reports.shared.mesh_view import MeshView

@@ -1,7 +1,5 @@
 """Builds what the admins of one mesh may learn of this node. It copies no text, and reads no other mesh."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from actors.control.reports.paths.path_reports import PathReport

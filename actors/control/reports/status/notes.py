@@ -1,7 +1,5 @@
 """Builds the notes of `status` and `doctor`: warnings for a node's owner that leave the node healthy."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 

@@ -4,8 +4,6 @@ An offline member is pruned (its host does not respond) or down (only its daemon
 no fault. A member gets a note only if other machines depend on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from actors.control.reports.paths.isolation import isolation_note

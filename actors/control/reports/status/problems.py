@@ -4,8 +4,6 @@ Each actor reports its complete list of problems, which `ReportedProblems` store
 further problems from the state of a mesh. `view.table` has its members by key, and `own` is this node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from actors.control.reports.paths.isolation import isolation_problems

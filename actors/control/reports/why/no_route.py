@@ -1,7 +1,5 @@
 """Explains why this node has no route through a mesh to an address, for `smeg-cli why`."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address
 
 from actors.control.reports.paths.path_reports import pruned_reason

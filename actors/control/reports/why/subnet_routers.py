@@ -1,7 +1,5 @@
 """Finds the subnet routers whose subnets contain an address, whether or not this node uses their routes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from msgspec import Struct

@@ -6,8 +6,6 @@ follow a route (`actors/control/reports/routes/route_reports.py`). No packet is 
 configuration, and `table` has the members by key. The `forecast` is a dry run of route selection.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
