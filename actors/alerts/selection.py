@@ -67,7 +67,7 @@ class Selection:
         if subscription.watch:
             wanted = self._matching(subscription.watch, bindings)
         else:
-            wanted = {key for key, member in self._members.table.items() if not member.is_temporary}
+            wanted = {key for key, member in self._members.items() if not member.is_temporary}
         return frozenset(wanted - self._matching(subscription.ignore, bindings) - {self._own})
 
     def watched_services(self, subscription: Subscription, bindings: Mapping[str, NodeKey]) -> frozenset[str]:
@@ -93,5 +93,5 @@ class Selection:
         found = {key for key in bound if key in self._members}
         tags = {each.removeprefix(TAG_PREFIX) for each in selectors if each.startswith(TAG_PREFIX)}
         if tags:
-            found.update(key for key, member in self._members.table.items() if tags & self._facts.tags_of(member))
+            found.update(key for key, member in self._members.items() if tags & self._facts.tags_of(member))
         return found

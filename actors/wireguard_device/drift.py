@@ -69,7 +69,7 @@ def drifted_to_relay(view: View, relayed: Iterable[NodeKey], stats: Stats, plann
     if not moved:
         return {}
 
-    owners = {at: member.certified.wireguard for member in members.table.values() for at in member.direct_endpoints}
+    owners = {at: member.certified.wireguard for member in members.values() for at in member.direct_endpoints}
     corrections = {}
     for key, (current, wanted) in moved.items():
         is_at_other_member = current in owners and owners[current] != key

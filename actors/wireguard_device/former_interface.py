@@ -183,7 +183,7 @@ class FormerInterface:
         earlier = interface.peers or self._taken_peers
         if now >= self._keep_tunnels_until or not earlier:
             return present.peers
-        keys = {member.certified.wireguard for member in self._members.table.values()} | present.peers.keys()
+        keys = {member.certified.wireguard for member in self._members.values()} | present.peers.keys()
         # Preshared keys are agreed on for the present key only.
         return {key: replace(peer, preshared=None) for key, peer in earlier.items() if key in keys}
 

@@ -45,7 +45,7 @@ def inherited_paths(view: View, peers: Collection[WgPeer]) -> dict[NodeKey, Node
 def _actual_hops(view: View, wg_peers: Collection[WgPeer], default: Hops) -> Iterator[tuple[NodeKey, NodeKey]]:
     """Each other live member with the next hop that its packets take on the interface."""
     members = view.members
-    by_wireguard = {member.certified.wireguard: key for key, member in members.table.items()}
+    by_wireguard = {member.certified.wireguard: key for key, member in members.items()}
     tunnels = {by_wireguard[peer.public_key]: peer for peer in wg_peers if peer.public_key in by_wireguard}
     prefix_owners = {prefix: key for key, peer in tunnels.items() for prefix in peer.allowed_ips}
 
@@ -58,7 +58,7 @@ def _actual_hops(view: View, wg_peers: Collection[WgPeer], default: Hops) -> Ite
         if tunnel.keepalive or tunnel.endpoint in members[key].direct_endpoints:
             relay_by_endpoint[tunnel.endpoint] = key
 
-    for key, member in members.table.items():
+    for key, member in members.items():
         hop = prefix_owners.get(host_prefix(member.address))
         if hop is None or key in view.pruned or key == view.own:
             continue

@@ -65,7 +65,7 @@ class PlannedPeers:
         affected = self._affected(view, moved)
         if affected is None:
             self._clear()
-            affected = set(view.members.table)
+            affected = set(view.members)
         if view.members.decrypting_relays and any(map(view.paths.relays.relays_decrypt, affected)):
             return self._plan_without_cache(view, choose)
 

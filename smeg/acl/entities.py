@@ -172,7 +172,7 @@ class _MemberEntities(Struct, frozen=True):
         changed |= changed_keys(self.host_numbers, host_numbers) | changed_keys(self.tags, tags)
         changed |= members.rekeyed  # The old address of a member that has rotated its key expires with time.
         if facts.network != self.network:
-            changed.update(members.table)
+            changed.update(members)
 
         mesh_networks = overlay_prefix(facts.mesh), facts.network
         entities = {key: _member(facts, key, mesh_networks) if key in members else None for key in changed}

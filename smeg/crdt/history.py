@@ -21,9 +21,17 @@ from smeg.crdt.history_subjects import Subjects
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate, Countersignature, Grant
 from smeg.documents.keys import NodeKey, base64
-from smeg.documents.records import PREFIX_BYTES
+from smeg.documents.records import PREFIX_BYTES, Record
 from smeg.documents.remove_keys import HISTORY_LISTS, history_list_key
-from smeg.documents.removes import AdminChange, AdminDocument, HistoryList, InviteRevocation, NodeEviction, is_expiry
+from smeg.documents.removes import (
+    AdminChange,
+    AdminDocument,
+    HistoryList,
+    InviteRevocation,
+    NodeEviction,
+    Remove,
+    is_expiry,
+)
 from smeg.documents.signed_settings import complete_versions
 from smeg.documents.signing import document_hash
 from smeg.model.addressing import ipv4
@@ -206,15 +214,18 @@ def _display_names_by_key(store: DocumentStore) -> dict[bytes, str]:
 def documents(store: DocumentStore) -> list[bytes]:
     """All documents from which the history follows. Issuers' certificates come before what they issued."""
     replica = store.replica
-    signers = [record.credential for record in replica.records.values()]
-    signers += [document.by for document in replica.admin_documents.values()]
-    for node in replica.records:
-        certified = store.roster.certified(node)
+    records = [record for _, record in sorted(replica.records.items())]
+    admin_documents = [document for _, document in sorted(replica.admin_documents.items())]
+    leaves = [leave for _, leave in sorted(replica.leaves.items())]
+    signers = [record.credential for record in records]
+    signers += [document.by for document in admin_documents]
+    for record in records:
+        certified = store.roster.certified(record.node)
         invite = certified.joined_with if certified is not None else None
         if invite and invite in store.chain.issuers:
             signers.append(invite)
 
-    statements = (*replica.records.values(), *replica.admin_documents.values(), *replica.leaves.values())
+    statements: tuple[Record | Remove, ...] = (*records, *admin_documents, *leaves)
     return [*store.chain.ancestry(signers), *(statement.raw for statement in statements), *device_documents(store)]
 
 

@@ -130,9 +130,9 @@ class NameConflictCheck:
         if is_due:
             del self._check_times[0]
         if is_first_complete_view:
-            self._nodes_before_name = frozenset((*members.table, *absent()))  # `table` is a faster, unordered view.
+            self._nodes_before_name = frozenset((*members, *absent()))
 
-        present_holders = self._holders_among(members.table, name)
+        present_holders = self._holders_among(members, name)
         absent_holders = self._holders_among(absent(), name)
         return (*present_holders, *absent_holders)[:MAX_EARLIER_HOLDERS]
 

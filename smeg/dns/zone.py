@@ -259,7 +259,7 @@ class Zone(ZoneMeshes):
 
         # An address prefix has no records, but exists if any address begins with it.
         missing_bits = 4 * (_ADDRESS_LABELS - len(digits))
-        addresses = [member.address for member in mesh.index.members.table.values()]
+        addresses = [member.address for member in mesh.index.members.values()]
         addresses += mesh.index.devices
         is_in_use = any(int(each) >> missing_bits == number for each in addresses)
         return LookupResult(apex, exists=is_in_use)

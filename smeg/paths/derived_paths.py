@@ -75,7 +75,7 @@ class DerivedPaths:
         return key not in self._pruned or key in self._direct
 
     def hops(self) -> Hops:
-        hops = self.hops_to(self._members.table)
+        hops = self.hops_to(self._members)
         decrypted = self.relays.decrypted_members()
         if not decrypted:
             return hops

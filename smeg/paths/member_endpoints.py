@@ -187,7 +187,7 @@ class MemberEndpoints:
         """Choose the endpoints of these peers again, because names and routes of the underlay change. Returns whether
         any peer has a new endpoint: its first, or another one."""
         chosen = {}
-        for key, member in view.members.table.items():
+        for key, member in view.members.items():
             if member.certified.wireguard not in peers:
                 continue
             choice = self._choices.get(key)

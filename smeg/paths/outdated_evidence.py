@@ -26,7 +26,7 @@ class OutdatedEvidence:
         """
         match message:
             case m.SleptOrMoved():
-                return self._members.table.keys()
+                return self._members.keys()
             case m.LinkRestored():
                 return (message.member,)
             case m.LivenessChanged():

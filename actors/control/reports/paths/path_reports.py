@@ -45,7 +45,7 @@ class MemberPaths:
         )  # fmt: skip
 
     def all(self) -> dict[NodeKey, Path]:
-        return self.to(self._view.table.table)  # Unsorted, so faster.
+        return self.to(self._view.table)
 
     def to(self, keys: Iterable[NodeKey]) -> dict[NodeKey, Path]:
         """The paths to those of these nodes that are other members."""

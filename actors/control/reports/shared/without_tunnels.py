@@ -25,7 +25,7 @@ def why_no_tunnel(view: MeshView, own: NodeKey, member: NodeKey) -> str:
 
 def notes_on_missing_tunnels(view: MeshView, own: NodeKey) -> list[Problem]:
     """This node itself is left out, because it has a problem of its own."""
-    names = [view.display_name(key) for key in view.table.table if key != own and lacks_tunnels(view, key)]
+    names = [view.display_name(key) for key in view.table if key != own and lacks_tunnels(view, key)]
     if not names:
         return []
     have, they = ("have", "they") if len(names) > 1 else ("has", "it")

@@ -31,7 +31,7 @@ def _codes(problems: Iterable[Problem]) -> list[str]:
 
 
 def _path(view: MeshView, own: NodeKey, member_id: str) -> ReportedPath | None:
-    member = next((key for key in view.table.table if node_id(key) == member_id), None)
+    member = next((key for key in view.table if node_id(key) == member_id), None)
     if member is None:
         return None
     paths = PathReport(view, own)
