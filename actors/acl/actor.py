@@ -1,6 +1,7 @@
 """Runs the compiler of all meshes' access rules (ACLs) into nftables tables (`actors.acl.core`) as an actor."""
 
 from actors.acl.core import DryRunTables, Rules
+from actors.acl.mailbox import Inbox, Outbox
 from actors.runtime.address import ActorKind
 from actors.runtime.base import CoreActor
 from actors.runtime.interface import Runtime
@@ -8,7 +9,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 
 
-class RulesActor(CoreActor):
+class RulesActor(CoreActor[Inbox, Outbox]):
     kind = ActorKind.RULES
     core: Rules
 

@@ -9,10 +9,9 @@ from functools import partial
 from threading import Thread
 from typing import cast
 
-from msgspec import Struct
-
 from actors.alerts.edges.client import post, reach
 from actors.alerts.edges.connecting import Route
+from actors.alerts.mailbox import Inbox, JobFinished, Outbox
 from actors.alerts.mesh_alerts import Files, MeshAlerts
 from actors.alerts.mesh_state import MeshState
 from actors.alerts.sender import Job
@@ -28,7 +27,6 @@ from smeg.errors import LocalError, Problem
 from smeg.model.alerts.formats import deliver
 from smeg.model.alerts.webhook import Attempt
 from smeg.model.timeouts import MAX_WAKE_UP_DELAY
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
 LOADING_SECONDS = 5.0
@@ -40,13 +38,7 @@ Perform = Callable[[Job, Callable[[Attempt], None]], None]
 """Starts a job, and returns at once. The callback gets the result, in any thread."""
 
 
-class _Finished(Struct, frozen=True):
-    mesh: str
-    job: Job
-    attempt: Attempt
-
-
-class NotifyActor(Actor):
+class NotifyActor(Actor[Inbox, Outbox]):
     """Collects each mesh's members and liveness, and passes them to its `MeshAlerts` once they are complete."""
 
     kind = ActorKind.NOTIFY
@@ -67,7 +59,7 @@ class NotifyActor(Actor):
         self._waiting: list[tuple[m.Request, float]] = []
         """Commands, each with the time at which it stops waiting for its mesh."""
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
         deadline = self.next_deadline()
         if deadline is not None and now - deadline > MAX_WAKE_UP_DELAY:
             # A frozen daemon's overdue timer may fire before `SleptOrMoved` arrives.
@@ -92,12 +84,12 @@ class NotifyActor(Actor):
                 self._restart_timers(now)
             case m.Request():
                 self._waiting.append((message, now + LOADING_SECONDS))
-            case _Finished(mesh, job, attempt) if mesh in self._alerts:
+            case JobFinished(mesh, job, attempt) if mesh in self._alerts:
                 self._log(message)
                 return self._alerts[mesh].finished(job, attempt, now)
         return []
 
-    def act(self, schedule: Schedule) -> Iterable[Message]:
+    def act(self, schedule: Schedule) -> Iterable[Outbox]:
         out = self._answer_waiting(schedule)
         for mesh, alerts in self._alerts.items():
             alerts.save(schedule)
@@ -140,9 +132,9 @@ class NotifyActor(Actor):
             alerts.restart_timers(now)
 
     def _start(self, mesh: str, job: Job) -> None:
-        self._perform(job, lambda attempt: self.address.tell(_Finished(mesh, job, attempt)))
+        self._perform(job, lambda attempt: self.post(JobFinished(mesh, job, attempt)))
 
-    def _log(self, finished: _Finished) -> None:
+    def _log(self, finished: JobFinished) -> None:
         job = finished.job
         if job.alert is not None and finished.attempt.has_succeeded:
             host = job.subscription.url.host

@@ -17,6 +17,7 @@ from msgspec import Struct
 from actors.control.edges import exit_check
 from actors.control.edges.server import ControlServer
 from actors.control.edges.slow_queries import SlowQueries
+from actors.control.mailbox import Inbox, Outbox
 from actors.control.reports.access.log_pages import log_page, source_networks
 from actors.control.reports.events.change_log import change_fields
 from actors.control.reports.events.journal import Event
@@ -60,7 +61,6 @@ from smeg.model.membership.startup import Keys
 from smeg.problems.catalogue import is_problem
 from smeg.problems.daemon import ACTOR_STUCK
 from smeg.problems.kind import DEFAULT_REMEDY
-from smeg.util.core import Message
 from smeg.util.default_paths import control_socket
 from smeg.util.schedule import Schedule
 
@@ -93,7 +93,7 @@ class _Pending(Struct, frozen=True):
         return self.since + (REPLY_TIMEOUT_SECONDS if self.predicted is None else VERIFY_TIMEOUT_SECONDS)
 
 
-class ControlActor(Actor):
+class ControlActor(Actor[Inbox, Outbox]):
     kind = ActorKind.CONTROL
 
     def __init__(
@@ -119,7 +119,7 @@ class ControlActor(Actor):
         self._forwarded_by_id: dict[int, _Pending] = {}
         self._awaiting_mesh: list[_Pending] = []
 
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[Outbox]:
         self._server = ControlServer(self._config.control_socket, self._config.control_group)
         if self._config.backend == "netstack" and (folder := second_runtime_dir(self._config.runtime_dir)):
             try:
@@ -129,7 +129,7 @@ class ControlActor(Actor):
         self.address.watch((self._server.descriptor,))
         return [m.ControlReady()]
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
         match message:
             case m.Reply():
                 if pending := self._forwarded_by_id.pop(message.request_id, None):
@@ -162,7 +162,7 @@ class ControlActor(Actor):
                     self.runtime.log("debug", "liveness", mesh=message.mesh, pruned=len(message.pruned), leader=leader)
         return []
 
-    def act(self, schedule: Schedule) -> Iterable[Message]:
+    def act(self, schedule: Schedule) -> Iterable[Outbox]:
         assert self._server is not None, "begin opened it"
         self._check_actors(schedule)
         self._expire_forwarded(schedule)
@@ -195,7 +195,7 @@ class ControlActor(Actor):
         if not self._stuck_actors.found:
             self._watchdog.act(schedule)
 
-    def _handle_question(self, request: m.AdminRequest, now: float) -> Iterable[Message]:
+    def _handle_question(self, request: m.AdminRequest, now: float) -> Iterable[Outbox]:
         view = self._cache.meshes.get(request.mesh)
         if view is None:  # This node has just left the mesh.
             return []
@@ -210,7 +210,7 @@ class ControlActor(Actor):
             return []
         return self._handle_request(_Pending(request, Command(request.command, request.arguments), now), Schedule(now))
 
-    def _handle_request(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
+    def _handle_request(self, pending: _Pending, schedule: Schedule) -> Iterable[Outbox]:
         try:
             return self._dispatch(pending, schedule)
         except Exception as failure:
@@ -225,7 +225,7 @@ class ControlActor(Actor):
         message = f"smeg-node failed to answer {command.name}: {type(failure).__name__}"
         return Problem("internal", message, "the log of smeg-node has the details")
 
-    def _dispatch(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
+    def _dispatch(self, pending: _Pending, schedule: Schedule) -> Iterable[Outbox]:
         """Validate the arguments, then defer, answer or forward the request. Raises `LocalError`."""
         declared = find(pending.command.name, pending.command.arguments)
         now = schedule.now
@@ -269,11 +269,11 @@ class ControlActor(Actor):
                 reply = m.Reply(request_id, compute())
             except Exception as failure:
                 reply = m.Reply(request_id, problem=self._as_problem(failure, pending.command))
-            self.address.tell(reply)
+            self.post(reply)
 
         self._slow_queries.start(answer)
 
-    def _ask_for_connections(self, pending: _Pending, request: LogRequest, schedule: Schedule) -> list[Message]:
+    def _ask_for_connections(self, pending: _Pending, request: LogRequest, schedule: Schedule) -> list[Outbox]:
         """The Host actor reads the log from the kernel. Raises `LocalError`."""
         view = self._cache.find(request["mesh"])
         source_networks(request)  # Refuse a bad filter now, because `handle` must not raise.
@@ -283,11 +283,11 @@ class ControlActor(Actor):
         request_id = self._await_reply(pending, schedule)
         return [m.ConnectionsAsked(request_id, view.id, is_first_page=not request.get("skip"))]
 
-    def _forward(self, client: _Client, command: Command, schedule: Schedule) -> list[Message]:
+    def _forward(self, client: _Client, command: Command, schedule: Schedule) -> list[Outbox]:
         """Hand a command to the exit checker or the Node actor, and await its `Reply`. Raises `LocalError`."""
         request_id = self._await_reply(_Pending(client, command, since=schedule.now), schedule)
         if command.name == EXIT_CHECK.name:
-            self._exit_checker.check(self.runtime.wall(), lambda answer: self.address.tell(m.Reply(request_id, answer)))
+            self._exit_checker.check(self.runtime.wall(), lambda answer: self.post(m.Reply(request_id, answer)))
             return []
         return [m.Request(request_id, command.name, command.arguments)]
 

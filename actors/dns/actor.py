@@ -25,6 +25,7 @@ from actors.dns.edges.resolved_drift import DriftMonitor
 from actors.dns.edges.resolved_fallback import FIXED_IN_VERSION, FallbackMonitor
 from actors.dns.edges.short_name_service import ShortNameManager
 from actors.dns.forwarding import ToSplitDns, ToUpstream
+from actors.dns.mailbox import Inbox, Outbox
 from actors.dns.query_routing import FromZone, OtherMember, Reply, ThisHost, route_query
 from actors.dns.responder import Responder
 from actors.dns.short_names import Assignment
@@ -37,7 +38,6 @@ from smeg.dns.zone_meshes import SHORT_LABEL
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.dns_records import DnsRecord
 from smeg.problems.names import RESOLVED_FALLBACK
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
@@ -69,7 +69,7 @@ class _ShortNames:
     def check_soon(self, now: float) -> None:
         self._check_at = min(self._check_at, now + SHORT_NAMES_DELAY)
 
-    def act(self, schedule: Schedule) -> Iterable[Message]:
+    def act(self, schedule: Schedule) -> Iterable[Outbox]:
         if not self.is_up_to_date:
             self.check_soon(schedule.now)
         if not schedule.is_due(self._check_at):
@@ -100,7 +100,7 @@ class _ServedRecords(Struct, frozen=True):
     """The labels of DNS records whose conflict check as short names is still pending."""
 
 
-class DnsActor(Actor):
+class DnsActor(Actor[Inbox, Outbox]):
     kind = ActorKind.DNS
 
     def __init__(
@@ -138,11 +138,13 @@ class DnsActor(Actor):
         self._forwarded = ForwardedQueries(upstream, self._bound_endpoints)
         # Unlike the hosts file, this server has no precedence over the resolver's other sources. A short name with
         # two owners would resolve to either by chance, so the member gives it up.
-        manager = ShortNameManager(self, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered)
+        manager = ShortNameManager(
+            self.kind, self.post, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered
+        )
         self._short_names = _ShortNames(manager, self._zone)
 
         # What is reported to other actors.
-        self._name_check = NameCheck(self, self._is_resolver_ready)
+        self._name_check = NameCheck(self.post, self._is_resolver_ready)
         self._checks_resolver = checks_resolver
         self._records = _ServedRecords()
         self._non_zone_query_count = 0
@@ -155,13 +157,16 @@ class DnsActor(Actor):
         drift = DriftMonitor(self._log_lost_registration, self._log_resolved_error)
         return ResolvedLinks(fallback=fallback, drift=drift)
 
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[Outbox]:
         self._listen(now)
         return []
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
-        self._zone.update(message)
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
+        if isinstance(message, m.ZoneUpdate):
+            self._zone.update(message)
         match message:
+            case m.Ipv4Routed():
+                self._zone.update(message)
             case m.Readable():
                 self._serve(now)
             case m.MeshStarted() if self._bind_retry_at is not None:
@@ -181,7 +186,7 @@ class DnsActor(Actor):
                 self._short_names.check_soon(now)
         return []
 
-    def act(self, schedule: Schedule) -> Iterable[Message]:
+    def act(self, schedule: Schedule) -> Iterable[Outbox]:
         """Run the timers of the servers, keep the registration current, and report what is in effect."""
         if schedule.is_due(self._bind_retry_at):
             self._listen(schedule.now)
@@ -191,7 +196,7 @@ class DnsActor(Actor):
         if self._zone.external.accepted:
             self._forwarded.check_upstream(schedule)
 
-        out: list[Message] = []
+        out: list[Outbox] = []
         if self._resolved is not None and self._servers:
             out += self._register(self._resolved, schedule)
             if self._resolved.is_registered:
@@ -210,12 +215,12 @@ class DnsActor(Actor):
         results = dict(self._name_check.results) if self._checks_resolver else None
         return m.DnsRecordsApplied(self.kind.value, self._records.served, self._records.undecided, results)
 
-    def _confirmations(self) -> list[Message]:
+    def _confirmations(self) -> list[Outbox]:
         """Confirm that the accepted domains (`DomainsApplied`) and the names of each mesh (`MeshSetUp`) are served."""
         is_registration_current = self._resolved is None or self._resolved.is_up_to_date
         if not self._servers or not is_registration_current:
             return []
-        out: list[Message] = [m.DomainsApplied(self.kind.value, self._zone.external.accepted)]
+        out: list[Outbox] = [m.DomainsApplied(self.kind.value, self._zone.external.accepted)]
 
         # After `MeshSetUp`, systemd starts the services that need the names of members, which include the short ones.
         awaits_short_names = self._is_registered and not self._short_names.is_up_to_date
@@ -287,7 +292,7 @@ class DnsActor(Actor):
         servers = (server.descriptor for server in self._servers.values())
         self.address.watch((self._forwarded.forwarder.descriptor, *servers))
 
-    def _register(self, resolved: ResolvedLinks, schedule: Schedule) -> list[Message]:
+    def _register(self, resolved: ResolvedLinks, schedule: Schedule) -> list[Outbox]:
         """Keep this server registered with systemd-resolved, with a search domain for the short names."""
         if self._registered_zone_version != self._zone.version:
             self._registered_zone_version = self._zone.version

@@ -12,6 +12,7 @@ import socket
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
+from actors.dns.container_mailbox import Inbox, Outbox
 from actors.dns.container_names import ContainerZone
 from actors.dns.edges.dns_forwarder import DnsForwarder, OnAnswer, is_conclusive, is_refused
 from actors.dns.edges.dns_server import ReceivedQuery
@@ -29,7 +30,6 @@ from smeg.edges.dns.nameservers import Server, libc_servers
 from smeg.errors import Problem
 from smeg.model.host_setup.firewall_openings import CONTAINER_DNS, DNS_LISTENER_PORT
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE, CONTAINERS_NO_RESOLVER
-from smeg.util.core import Message
 from smeg.util.rate_limits import TokenBucket, TokenBuckets
 from smeg.util.schedule import Schedule
 
@@ -42,7 +42,7 @@ _QUERY_ID_BYTES = 2
 _MAX_BUCKETS = 4096
 
 
-class ContainerDnsActor(Actor):
+class ContainerDnsActor(Actor[Inbox, Outbox]):
     kind = ActorKind.CONTAINER_DNS
 
     def __init__(
@@ -77,9 +77,12 @@ class ContainerDnsActor(Actor):
         self._in_flight: dict[tuple[bytes, bool], list[OnAnswer]] = {}
         """The callbacks of each upstream query in flight, by the query without its id, and whether it is TCP."""
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
-        self._zone.update(message)
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
+        if isinstance(message, m.ZoneUpdate):
+            self._zone.update(message)
         match message:
+            case m.Ipv4Routed() | m.ShortNamesDecided():
+                self._zone.update(message)
             case m.Readable():
                 self._forwarder.receive(now)
                 for listener in self._listeners.values():
@@ -93,7 +96,7 @@ class ContainerDnsActor(Actor):
                 self._forwarder.split_dns_health.reset()
         return []
 
-    def act(self, schedule: Schedule) -> Iterable[Message]:
+    def act(self, schedule: Schedule) -> Iterable[Outbox]:
         if schedule.is_due(self._listen_at):
             self._listen()
             self._listen_at = None if self._bind_problem is None else schedule.now + LISTEN_RETRY_SECONDS

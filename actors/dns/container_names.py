@@ -6,7 +6,6 @@ A container lacks the host's hosts file, and may lack its search domains. So a s
 from smeg import messages as m
 from smeg.dns.zone import LookupResult, Zone
 from smeg.dns.zone_meshes import SHORT_LABEL, Name
-from smeg.util.core import Message
 
 
 class ContainerZone(Zone):
@@ -15,12 +14,13 @@ class ContainerZone(Zone):
         self._by_source: dict[str, m.ShortNamesDecided] = {}
         """The single-label ("short") names in force, by source. A host may use both a hosts file and DNS."""
 
-    def update(self, message: Message) -> None:
-        super().update(message)
+    def update(self, message: m.ZoneUpdate | m.Ipv4Routed | m.ShortNamesDecided) -> None:
         if isinstance(message, m.ShortNamesDecided):
             self._by_source[message.source] = message
             decisions = (self._by_source[source] for source in sorted(self._by_source))
             self.set_short_names({label: mesh for each in decisions for label, mesh in each.in_force.items()})
+        else:
+            super().update(message)
 
     def find(self, name: Name) -> LookupResult | None:
         if len(name) == 1 and (short := self._short_name(name[0])).exists:

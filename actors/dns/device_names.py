@@ -12,18 +12,18 @@ from itertools import product
 
 import dns.message
 
+from actors.dns.exit_mailbox import Inbox
 from actors.dns.responder import Responder
 from smeg import messages as m
 from smeg.dns.dns_messages import labels_of, with_recursion_available
 from smeg.dns.zone import LookupResult, Zone
 from smeg.dns.zone_meshes import Name
 from smeg.documents.addresses import overlay_prefix
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 
-_ZONE_UPDATES = (m.FactsChanged, m.LivenessChanged, m.RoutesChanged)
-_BRIDGE_UPDATES = (m.MeshStarted, m.AdvertisementsChanged)
-_LatestUpdates = dict[str, dict[type[Message], Message]]
+type _MeshState = m.FactsChanged | m.LivenessChanged | m.RoutesChanged | m.MeshStarted | m.AdvertisementsChanged
+_ZONE_UPDATES: tuple[type[_MeshState], ...] = (m.FactsChanged, m.LivenessChanged, m.RoutesChanged)
+_LatestUpdates = dict[str, dict[type, _MeshState]]
 """By mesh id and message type."""
 
 
@@ -62,14 +62,14 @@ class VisibleNames:
     def __init__(self, meshes: tuple[m.MeshStarted, ...], apex: Name) -> None:
         self.meshes = meshes
         self.zone = _DeviceZone(meshes, apex)
-        self.indexed: dict[tuple[str, type[Message]], Message] = {}
+        self.indexed: dict[tuple[str, type[_MeshState]], _MeshState] = {}
         """The state updates that were last applied to the zone, by mesh and type."""
         self._responder = Responder(self.zone)
 
     def catch_up(self, latest: _LatestUpdates, accepted_domains: dict[str, str]) -> None:
         for started, kind in product(self.meshes, _ZONE_UPDATES):
             update = latest[started.mesh].get(kind)
-            if update is not None and update is not self.indexed.get((started.mesh, kind)):
+            if isinstance(update, m.ZoneUpdate) and update is not self.indexed.get((started.mesh, kind)):
                 self.indexed[started.mesh, kind] = update
                 self.zone.update(update)
         if accepted_domains != self.zone.external.accepted:
@@ -95,14 +95,17 @@ class NamesForDevices:
         self._accepted = m.DomainsAccepted({})
         self._up_to_date: set[str] = set()
 
-    def update(self, message: Message) -> None:
-        if isinstance(message, m.MeshStopped):
-            self._latest.pop(message.mesh, None)
-            self._visible.pop(message.mesh, None)
-        elif isinstance(message, m.DomainsAccepted):
-            self._accepted = message
-        elif isinstance(message, (*_ZONE_UPDATES, *_BRIDGE_UPDATES)):
-            self._latest.setdefault(message.mesh, {})[type(message)] = message
+    def update(self, message: Inbox) -> None:
+        match message:
+            case m.MeshStopped():
+                self._latest.pop(message.mesh, None)
+                self._visible.pop(message.mesh, None)
+            case m.DomainsAccepted():
+                self._accepted = message
+            case (
+                m.FactsChanged() | m.LivenessChanged() | m.RoutesChanged() | m.MeshStarted() | m.AdvertisementsChanged()
+            ):
+                self._latest.setdefault(message.mesh, {})[type(message)] = message
         self._up_to_date.clear()
 
     def refresh_names(self, mesh: str) -> VisibleNames | None:
@@ -136,6 +139,6 @@ class NamesForDevices:
             if started is not None and any(each.subnet_of(prefix) for each in reached):
                 yield started
 
-    def _latest_of[M: Message](self, mesh: str, kind: type[M]) -> M | None:
+    def _latest_of[M: _MeshState](self, mesh: str, kind: type[M]) -> M | None:
         found = self._latest.get(mesh, {}).get(kind)
         return found if isinstance(found, kind) else None

@@ -22,6 +22,7 @@ from msgspec import Struct
 from actors.dns.device_names import NamesForDevices
 from actors.dns.edges.dns_forwarder import DnsForwarder, OnAnswer, is_conclusive, is_refused
 from actors.dns.edges.exit_dns import ExitDnsListener, PendingQueries, RedirectedQuery
+from actors.dns.exit_mailbox import Inbox, Outbox
 from actors.dns.forwarding import (
     ForwardedQuery,
     ToDeviceDns,
@@ -59,7 +60,6 @@ from smeg.model.membership.startup import Keys
 from smeg.model.mesh_facts import MeshFacts
 from smeg.problems.exits import EXIT_DNS_UNUSABLE, EXIT_NO_RESOLVER
 from smeg.problems.names import DEVICE_DNS_UNUSABLE, PUBLIC_DNS_UNUSABLE
-from smeg.util.core import Message
 from smeg.util.rate_limits import TokenBucket, TokenBuckets
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
@@ -82,7 +82,7 @@ class _Upstream(Struct):
     health: UpstreamHealth
 
 
-class ExitDnsActor(Actor):
+class ExitDnsActor(Actor[Inbox, Outbox]):
     kind = ActorKind.EXIT_DNS
 
     def __init__(
@@ -137,7 +137,7 @@ class ExitDnsActor(Actor):
         self._pending = PendingQueries()
         self._check_at = 0.0
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
         match message:
             case m.Readable():
                 self._forwarder.receive(now)
@@ -171,16 +171,17 @@ class ExitDnsActor(Actor):
         self._update_names(message)
         return []
 
-    def _update_names(self, message: Message) -> None:
+    def _update_names(self, message: Inbox) -> None:
         self._device_names.update(message)
         if isinstance(message, m.FactsChanged):
             without_members = MeshFacts(message.facts.settings, Members(), {}, message.facts.wall)
             message = replace(message, facts=without_members)  # `_zone` needs only the meshes.
-        if isinstance(message, m.FactsChanged | m.MeshStarted | m.MeshStopped | m.DomainsAccepted):
-            self._zone.update(message)
-            self._hidden.clear()
+        match message:
+            case m.FactsChanged() | m.MeshStarted() | m.MeshStopped() | m.DomainsAccepted():
+                self._zone.update(message)
+                self._hidden.clear()
 
-    def act(self, schedule: Schedule) -> Iterable[Message]:
+    def act(self, schedule: Schedule) -> Iterable[Outbox]:
         self._forwarder.act(schedule)
         self._send_health_probes(schedule)
         for bound in self._bound.values():
@@ -188,7 +189,7 @@ class ExitDnsActor(Actor):
 
         is_degraded = self._is_exit and self._resolver_health.is_down
         reason = "its DNS servers resolve no names" if is_degraded else ""
-        out: list[Message] = [m.ExitDegraded(self.kind.value, reason)]
+        out: list[Outbox] = [m.ExitDegraded(self.kind.value, reason)]
         if schedule.is_due(self._check_at):
             self._check_at = schedule.now + LISTENER_CHECK_SECONDS
             self._upstream_members = None  # resolv.conf may have changed.

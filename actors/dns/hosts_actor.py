@@ -13,6 +13,7 @@ from actors.dns.edges.name_check import NameCheck, Probe
 from actors.dns.edges.short_name_service import ShortNameManager
 from actors.dns.edges.short_names import Network
 from actors.dns.hosts_file import writable_addresses, writable_entries
+from actors.dns.hosts_mailbox import Inbox, Outbox
 from actors.dns.short_names import Assignment
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
@@ -25,7 +26,6 @@ from smeg.edges.netlink.host_routes import RoutedIpv4
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.dns_records import DnsRecord
 from smeg.problems.names import HOSTS_FILE_UNWRITABLE
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
 FIRST_WRITE_DELAY = 10.0
@@ -41,7 +41,7 @@ def _overlapping_networks(networks: Iterable[Network], routed: list[IPv4Network]
     return [network for network in networks if isinstance(network, IPv4Network) and any(map(network.overlaps, routed))]
 
 
-class HostsActor(Actor):
+class HostsActor(Actor[Inbox, Outbox]):
     kind = ActorKind.ETC_HOSTS
 
     def __init__(
@@ -53,11 +53,11 @@ class HostsActor(Actor):
         self._zone = Zone((), tuple(zone.split(".")))
         is_system_file = Path(path) == Path(HOSTS_FILE)
         self._short_names = ShortNameManager(
-            self, self._zone, short_names_path, overrules_resolver=True, is_metered=is_metered,
+            self.kind, self.post, self._zone, short_names_path, overrules_resolver=True, is_metered=is_metered,
             serves_dns=lambda: is_system_file and serves_dns_to_network(),
         )  # fmt: skip
 
-        self._name_check = NameCheck(self) if is_system_file else None
+        self._name_check = NameCheck(self.post) if is_system_file else None
         """None for any file but /etc/hosts, because the C library reads only that file."""
         self._written_records: frozenset[tuple[str, DnsRecord]] = frozenset()
         """The admins' DNS records that are in the file, each with its mesh id."""
@@ -74,9 +74,10 @@ class HostsActor(Actor):
         self._earliest_write = 0.0
         self._first_failure: Problem | None = None
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
         complete_before = self._zone.complete_meshes()
-        self._zone.update(message)
+        if isinstance(message, m.ZoneUpdate):
+            self._zone.update(message)
         changed = self._zone.version != self._written_version or isinstance(message, m.HostnameResolved)
         if self._zone.complete_meshes() - complete_before:  # At a boot, other services wait for these names.
             self._write_at = min(self._write_at, now + WRITE_DEBOUNCE_SECONDS)
@@ -85,7 +86,7 @@ class HostsActor(Actor):
             self._write_at = min(self._write_at, rate_limited_at)
         return []
 
-    def act(self, schedule: Schedule) -> Iterable[Message]:
+    def act(self, schedule: Schedule) -> Iterable[Outbox]:
         out = self._update_file(schedule.now) if schedule.is_due(self._write_at) else []
         self._log_removals()
         if self._name_check is not None:
@@ -114,7 +115,7 @@ class HostsActor(Actor):
         self._short_names.close()
         self._routed.close()
 
-    def _update_file(self, now: float) -> Iterable[Message]:
+    def _update_file(self, now: float) -> Iterable[Outbox]:
         """Write the file if it is outdated, and schedule the next check. Nothing is reported unless it is current."""
         assignment = self._short_names.decide(now)  # Which member gets each short name.
         if self._short_names.awaits_resolver and not self._has_waited_for_resolver:
@@ -185,7 +186,7 @@ class HostsActor(Actor):
                 probes[domain] = Probe(mesh.networks, f"{label}.{domain}")
         return probes
 
-    def _report(self, assignment: Assignment) -> list[Message]:
+    def _report(self, assignment: Assignment) -> list[Outbox]:
         """Report the conflicts of short names: those with foreign lines of the file, and those in `assignment`."""
         left_out = [name for label, name in assignment.assigned.items() if label not in self._file.short_names]
         found = {name.long: m.ShortNameClash(name.label, name.long, m.ShortNameOwner.HOSTS_FILE) for name in left_out}

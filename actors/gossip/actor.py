@@ -15,16 +15,17 @@ from actors.gossip.edges import events
 from actors.gossip.edges.base_transport import BaseTransport, Inbound
 from actors.gossip.edges.catch_ups import FlushBarriers
 from actors.gossip.edges.connections import TIMER_SLACK
+from actors.gossip.edges.dispatcher import Dispatcher
 from actors.gossip.edges.heartbeats import UdpHeartbeats
 from actors.gossip.edges.limits import Limits
 from actors.gossip.edges.link_monitor import LinkMonitor
-from actors.gossip.edges.outbox import Outbox
 from actors.gossip.edges.own_addresses import OwnAddresses
 from actors.gossip.edges.peer_search import PeerSearch
 from actors.gossip.edges.send_queue import SendQueue
 from actors.gossip.edges.system import SYSTEM_IO, GossipIo
 from actors.gossip.edges.udp_heartbeats import HeartbeatChannel
 from actors.gossip.edges.violations import Violations
+from actors.gossip.mailbox import Inbox, Outbox
 from actors.gossip.suspend_and_roaming import SuspendAndRoamingDetector
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
@@ -34,7 +35,6 @@ from smeg.documents.keys import node_key, x25519_public
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.membership.startup import Keys
 from smeg.paths.address_book import AddressBook
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 
@@ -44,7 +44,7 @@ QUIET_REPORT_INTERVAL = 10.0
 LIMITS = Limits()
 
 
-class GossipActor(Actor):
+class GossipActor(Actor[Inbox, Outbox]):
     kind = ActorKind.GOSSIP
 
     def __init__(
@@ -72,10 +72,10 @@ class GossipActor(Actor):
         self._violations = Violations(self._address_book)
         self._resolver = io.resolver()
         self._search = PeerSearch(self._own, self._address_book, self._resolver, io.has_route)
-        self._outbox: Outbox | None = None
+        self._dispatcher: Dispatcher | None = None
         self._dial_backs = io.dial_backs(keys.curve)
         self._key_queries = io.key_queries(self._resolver, self._random)
-        self._tunnels = io.tunnels(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
+        self._tunnels = io.tunnels(lambda mesh, key, data: self.dispatcher.send_packets(mesh, key, data, runtime.now()))
 
         self._addresses = OwnAddresses(self._own, self._address_book, self._random, io, runtime.now())
         self._address_book.is_on_link = self._addresses.is_on_link
@@ -95,21 +95,21 @@ class GossipActor(Actor):
         """Whether anything but UDP heartbeats came or went since the last `act`, or reading them is paused."""
 
     @property
-    def outbox(self) -> Outbox:
-        assert self._outbox is not None, "`begin` has opened the sockets"
-        return self._outbox
+    def dispatcher(self) -> Dispatcher:
+        assert self._dispatcher is not None, "`begin` has opened the sockets"
+        return self._dispatcher
 
     @property
     def transport(self) -> BaseTransport:
-        return self.outbox.transport
+        return self.dispatcher.transport
 
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[Outbox]:
         limits = self._limits.with_fast_keepalive() if self._fast_keepalive else self._limits
         transport = self._io.transport(self._keys.curve, self._bind_address, self._bind_port, limits, self._random)
         transport.answer_key_queries(self._address_book.meshes)
         transport.dial_only(self._address_book.may_dial)
-        self._outbox = Outbox(transport, self._address_book, self._resolver, self._heartbeats)
-        self._resolver.on_resolved(lambda: self.address.tell(m.HostnameResolved()))
+        self._dispatcher = Dispatcher(transport, self._address_book, self._resolver, self._heartbeats)
+        self._resolver.on_resolved(lambda: self.post(m.HostnameResolved()))
         self._update_watched_descriptors()
         self._next_report_at = now + REPORT_INTERVAL
         return [m.GossipReady(transport.port, self._addresses.local)]
@@ -123,7 +123,7 @@ class GossipActor(Actor):
             descriptors = (*descriptors, self._heartbeats.descriptor)
         self.address.watch(descriptors)
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
         interruption = self._interruptions.note_wake_up(now, self.next_deadline(), self._io.suspended_seconds())
         out = self._on_sleep_or_move(interruption, now)
         match message:
@@ -137,14 +137,14 @@ class GossipActor(Actor):
                 out += self._handle_slow_path(message, now)
         return out
 
-    def _handle_slow_path(self, message: Message, now: float) -> Iterable[Message]:
+    def _handle_slow_path(self, message: Inbox, now: float) -> Iterable[Outbox]:
         match message:
             case m.Readable():
                 self._next_report_at = min(self._next_report_at, self._last_report_at + REPORT_INTERVAL)
                 self._addresses.check_kernel(now)
                 self._tunnels.forward_packets(now)
             case m.SendToKeyHolders():
-                self.outbox.send_on_all_connections(message, now)
+                self.dispatcher.send_on_all_connections(message, now)
             case m.CatchUp():
                 self._barriers.add_barrier(message)
             case m.MonitoredMembers():
@@ -174,7 +174,7 @@ class GossipActor(Actor):
                 return self._listen(message)
             case m.MeshStopped(mesh):
                 self._send_all(now)
-                self.outbox.mesh_stopped(mesh)
+                self.dispatcher.mesh_stopped(mesh)
                 self._barriers.mesh_stopped(mesh)
                 self._address_book.mesh_stopped(mesh)
                 self._links.mesh_stopped(mesh)
@@ -187,10 +187,10 @@ class GossipActor(Actor):
             case m.PathsChanged():
                 self._tunnels.set_members(message.mesh, message.by_tcp, now, message.served_by_tcp)
             case m.HostnameResolved():
-                self.outbox.name_resolved(now)
+                self.dispatcher.name_resolved(now)
         return []
 
-    def settle(self, now: float) -> Iterable[Message]:
+    def settle(self, now: float) -> Iterable[Outbox]:
         """Runs after each batch of inbox messages, and at each deadline. It reads, sends, and runs the timers (`act`).
         The fast path skips `act` if no deadline is near, and only UDP heartbeats came or went (`_needs_act`)."""
         self._send_batch(now)
@@ -220,12 +220,12 @@ class GossipActor(Actor):
         self._key_queries.close()
         self._tunnels.close()
         self._heartbeats.close()
-        if self._outbox is not None:
+        if self._dispatcher is not None:
             self.transport.close()
 
-    def _dial(self, message: m.Dial, now: float) -> Iterable[Message]:
+    def _dial(self, message: m.Dial, now: float) -> Iterable[Outbox]:
         self._address_book.record_dial(message)
-        self.outbox.dial(message.curve, message.endpoints, now)
+        self.dispatcher.dial(message.curve, message.endpoints, now)
         if self.transport.reaches(message.curve):  # The dialled node (the contact) is connected already.
             return [m.ContactReached(message.mesh, message.curve)]
         unresolved = self._resolver.unresolved(message.endpoints)
@@ -244,7 +244,7 @@ class GossipActor(Actor):
             has_moved = old and current and current != old
             if not has_moved:
                 continue
-            resolved = self.outbox.resolve(current, now)
+            resolved = self.dispatcher.resolve(current, now)
             if resolved:
                 self.transport.update_endpoints(curve, resolved, now)
 
@@ -266,7 +266,7 @@ class GossipActor(Actor):
             self._fast_keepalive = fast
             self.transport.set_keepalive(self._limits.with_fast_keepalive() if fast else self._limits)
 
-    def _listen(self, message: m.ListenAt) -> Iterable[Message]:
+    def _listen(self, message: m.ListenAt) -> Iterable[Outbox]:
         self._listen_problem = None
         if (message.address, message.port) == (self._bind_address, self._bind_port):
             return []
@@ -279,23 +279,23 @@ class GossipActor(Actor):
         self._bind_port = message.port
         return [m.GossipReady(self.transport.port, self._addresses.local)]
 
-    def _refresh_addresses(self, now: float) -> Iterable[Message]:
+    def _refresh_addresses(self, now: float) -> Iterable[Outbox]:
         gone = self._addresses.refresh(now)
         if gone:
             self.transport.addresses_lost(gone, now)
         changes = self._addresses.take_changes()
-        self._addresses.confirm_public_address(self.outbox, now)
+        self._addresses.confirm_public_address(self.dispatcher, now)
         move = self._interruptions.addresses_read(self._addresses.local, self._addresses.sources)
         return [*self._on_sleep_or_move(move, now), *self._addresses.take_underlay_change(), *changes]
 
-    def _on_sleep_or_move(self, message: m.SleptOrMoved | None, now: float) -> list[Message]:
+    def _on_sleep_or_move(self, message: m.SleptOrMoved | None, now: float) -> list[Outbox]:
         if message is None:
             return []
         self._needs_act = True
         if message.has_moved:
             self._links.monitored.host_moved()
         self._resolver.network_changed()
-        self.outbox.name_resolved(now)
+        self.dispatcher.name_resolved(now)
         # After an outage, TCP would wait for seconds before its next retransmission.
         self.transport.close_stalled(self.transport.dialled(), now)
         self.transport.reset_backoff(now)
@@ -310,21 +310,21 @@ class GossipActor(Actor):
             return
         for message in self._queue.take(self._limits.batch):
             if isinstance(message, m.Spread):
-                all_sent_by_udp = self.outbox.send_to_many(message, now)
+                all_sent_by_udp = self.dispatcher.send_to_many(message, now)
                 self._needs_act |= not all_sent_by_udp
             else:
                 self._needs_act = True
-                self.outbox.send(message, now)
+                self.dispatcher.send(message, now)
 
     def _send_all(self, now: float) -> None:
         """Flush the queue, because the last messages announce that this node leaves or restarts."""
         while self._queue:
             self._send_batch(now)
 
-    def _read_and_send(self, now: float) -> list[Message]:
+    def _read_and_send(self, now: float) -> list[Outbox]:
         """Read and send one batch only, because other actors get the results only when this method returns. A barrier's
         reply must follow all heartbeats that have arrived, so these are then read even while reading is paused."""
-        out: list[Message] = []
+        out: list[Outbox] = []
         self._barriers.after_send(connections=self.transport.fair_queue_round(), now=now)
 
         batch = self.transport.receive(now)
@@ -361,15 +361,15 @@ class GossipActor(Actor):
                 return [replace(received, address=inbound.address, rtt=inbound.rtt)]
         return [received]
 
-    def act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Outbox]:
         now = schedule.now
         schedule.wake_at(self._heartbeats.paused_until)
         out = self._handle_events(self.transport.act(schedule), now)
         out += self._dial_backs.poll(schedule)
-        out += self._key_queries.poll(self.outbox.resolve, schedule)
-        self._links.redial(self.outbox, schedule)
-        out += self._search.act(self.outbox, schedule)
-        self.outbox.expire(schedule)
+        out += self._key_queries.poll(self.dispatcher.resolve, schedule)
+        self._links.redial(self.dispatcher, schedule)
+        out += self._search.act(self.dispatcher, schedule)
+        self.dispatcher.expire(schedule)
         self._violations.expire(schedule)
 
         if schedule.is_due(self._addresses.refresh_at):
@@ -389,14 +389,14 @@ class GossipActor(Actor):
         counts = Counter(self.transport.counters())
         counts.update(self._heartbeats.counts)
         counts["connections"] = counts["connections-in"] + counts["connections-out"]
-        counts["dropped-stranger"] = self._unknown_senders + self.outbox.unknown_receivers
-        counts["dropped-no-answer"] = self.outbox.unanswered
+        counts["dropped-stranger"] = self._unknown_senders + self.dispatcher.unknown_receivers
+        counts["dropped-no-answer"] = self.dispatcher.unanswered
         counts["dropped-queue-full"] += self._queue.dropped
         counts["dropped-tunnel"] = self._tunnels.dropped
         return m.GossipCounted(dict(counts))
 
-    def _handle_events(self, connection_events: tuple[events.Event, ...], now: float) -> list[Message]:
-        out: list[Message] = []
+    def _handle_events(self, connection_events: tuple[events.Event, ...], now: float) -> list[Outbox]:
+        out: list[Outbox] = []
         for event in connection_events:
             match event:
                 case events.AddressReported(self._own_curve) | events.ConnectFailed(self._own_curve):
@@ -408,11 +408,11 @@ class GossipActor(Actor):
                         out += self._on_sleep_or_move(move, now)
                     self._addresses.discovery.add_report(curve, address)
                     out += self._addresses.take_changes()
-                    self._addresses.confirm_public_address(self.outbox, now)
+                    self._addresses.confirm_public_address(self.dispatcher, now)
                 case events.InboundOpened(curve, rtt):
                     self._links.rtts.record(curve, rtt)
                 case events.TcpConnected(curve, rtt):
-                    self.outbox.hold_until(curve, now + self._limits.handshake_timeout(rtt, handshake_done=True))
+                    self.dispatcher.hold_until(curve, now + self._limits.handshake_timeout(rtt, handshake_done=True))
                     out += self._links.accepted(curve, rtt)
                 case events.ProtocolViolated():
                     self._violations.record(event, now)
@@ -420,7 +420,7 @@ class GossipActor(Actor):
                     self._addresses.discovery.forget(curve)
                 case events.Connected(curve, endpoint):
                     out += self._links.connected(curve, endpoint)
-                    self.outbox.flush(curve)
+                    self.dispatcher.flush(curve)
                 case events.Disconnected(curve) | events.InboundClosed(curve):
                     self._heartbeats.disconnected(curve)
                     if isinstance(event, events.Disconnected):

@@ -35,6 +35,7 @@ from actors.host.edges.trace_check import verify_with_kernel
 from actors.host.expected_routes import monitored_networks
 from actors.host.lan_monitor import LanMonitor
 from actors.host.layout import Layout
+from actors.host.mailbox import Inbox, Outbox
 from actors.host.meshes import HostMeshes
 from actors.host.misrouting import TunnelPackets
 from actors.host.outcome import Outcome
@@ -54,7 +55,6 @@ from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.host_plan import HostFacts, HostPlan, HostSettings
 from smeg.model.host_setup.nft_text import TABLE
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 
@@ -67,7 +67,7 @@ _MAX_PREDICTIONS = 256
 _NO_INTERNET_REASON = "its users get no answer from the internet"
 
 
-class HostActor(Actor):
+class HostActor(Actor[Inbox, Outbox]):
     kind = ActorKind.HOST
 
     def __init__(self, runtime: Runtime, settings: HostSettings, state_dir: Path) -> None:
@@ -110,7 +110,7 @@ class HostActor(Actor):
         self._predictions: deque[m.RoutePredicted] = deque(maxlen=_MAX_PREDICTIONS)
         self._is_released = False
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
         match message:
             case m.Request():
                 self._commands.waiting.append((message, now))
@@ -129,7 +129,7 @@ class HostActor(Actor):
             case m.ConnectionLogWanted():
                 self._connection_logs.wanted[message.mesh] = message.chains
             case m.ConnectionsAsked():
-                self._connection_logs.read(message, done=self.address.tell)
+                self._connection_logs.read(message, done=self.post)
             case m.ConnectionsRead():  # From the thread that lists the table.
                 return [message]
             case m.ConfinementWanted():
@@ -156,7 +156,7 @@ class HostActor(Actor):
             self._times.check_by(now + RETRY_AFTER)
         return []
 
-    def act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Outbox]:
         """Reconcile if an input has changed or a check is due. Then run the monitors, and report the state."""
         if self._is_released:
             return []
@@ -338,7 +338,7 @@ class HostActor(Actor):
     def _log_probe_error(self, error: str) -> None:
         self.runtime.log("warning", "a failure of the LAN would go unnoticed", problem=error)
 
-    def _state_messages(self) -> Iterator[Message]:
+    def _state_messages(self) -> Iterator[Outbox]:
         if self._outcome is not None:
             yield from (report for report, _problems in self._outcome.offers)
             yield from self._outcome.for_devices

@@ -7,6 +7,7 @@ from itertools import islice
 from msgspec import Struct, field
 
 from actors.host.devices import with_devices, with_ipv4_numbering
+from actors.host.mailbox import Inbox
 from actors.host.misrouting import TunnelPackets
 from smeg import messages as m
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
@@ -25,13 +26,12 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE, OVERLAY_BITS, is_par
 from smeg.model.routes.problems import exit_gone
 from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.model.tunnels.interface import DIRECT_MARK
-from smeg.util.core import Message
 from smeg.util.prefixes import collapse_networks, is_within
 from smeg.util.replacing import replace
 from smeg.wire.ports import DEFAULT_GOSSIP_PORT
 
 MAX_CHECKED_PEERS = 16
-_ALL_INPUTS = frozenset({m.RoutesChanged, m.DevicesServed, m.ForwardingNeeded, m.FilterWanted})
+_ALL_INPUTS: frozenset[type[Inbox]] = frozenset({m.RoutesChanged, m.DevicesServed, m.ForwardingNeeded, m.FilterWanted})
 
 
 class _Mesh(Struct):
@@ -40,7 +40,7 @@ class _Mesh(Struct):
     on_host: MeshOnHost
     members: Members
     used_exits: tuple[NodeKey, ...] = ()
-    missing_inputs: frozenset[type[Message]] = _ALL_INPUTS
+    missing_inputs: frozenset[type[Inbox]] = _ALL_INPUTS
     devices: tuple[Device, ...] = ()
     routes: m.RoutesChanged | None = None
     name: str = ""
@@ -83,7 +83,7 @@ class HostMeshes:
         self._meshes: dict[str, _Mesh] = {}
         self._update_kill_switch()
 
-    def handle(self, message: Message) -> None:
+    def handle(self, message: Inbox) -> None:
         match message:
             case m.HostConfigured():
                 if bool(message.settings.exit.offer) != bool(self.settings.exit.offer):

@@ -7,13 +7,13 @@ from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 
 from actors.metrics.edges.server import MetricsServer
+from actors.metrics.mailbox import Inbox, Outbox
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
 from smeg import messages as m
 from smeg.documents.addresses import overlay_prefix
 from smeg.errors import LocalError, Problem
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
 RETRY_INTERVAL = 1.0
@@ -22,7 +22,7 @@ PAGE_TIMEOUT = 5.0
 """Seconds after which a request is answered without a page."""
 
 
-class MetricsActor(Actor):
+class MetricsActor(Actor[Inbox, Outbox]):
     kind = ActorKind.METRICS
 
     def __init__(self, runtime: Runtime, address: IPv4Address | IPv6Address, port: int) -> None:
@@ -34,7 +34,7 @@ class MetricsActor(Actor):
         self._page_deadline: float | None = None
         """Set while the Control actor renders a page."""
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
         if isinstance(message, m.MeshStarted):
             self._follow_address(message, now)
         if self._server is None:
@@ -50,7 +50,7 @@ class MetricsActor(Actor):
                 self._server.answer(text)
         return []
 
-    def act(self, schedule: Schedule) -> Iterable[Message]:
+    def act(self, schedule: Schedule) -> Iterable[Outbox]:
         if self._server is None:
             return self._open(schedule.now) if schedule.is_due(self._open_at) else []
         if schedule.is_due(self._page_deadline):
@@ -78,7 +78,7 @@ class MetricsActor(Actor):
         self._bind = (present, port)
         self._open_at = now
 
-    def _open(self, now: float) -> Iterable[Message]:
+    def _open(self, now: float) -> Iterable[Outbox]:
         try:
             self._server = MetricsServer(*self._bind)
         except LocalError as error:

@@ -2,6 +2,7 @@
 
 from functools import partial
 
+from actors.node.mailbox import Outbox
 from actors.node.reloading import ReloadHandler
 from actors.root_helper.protected_files import read_accepted_domains, save_accepted_domains
 from smeg import messages as m
@@ -12,10 +13,9 @@ from smeg.config.reloading import compare
 from smeg.edges.disk.accepted_names import empty_if_damaged
 from smeg.edges.disk.state_files import ACCEPTED_NAMES
 from smeg.errors import LocalError
-from smeg.util.core import Message
 
 
-def accept_domain(reloading: ReloadHandler, request_id: int, domain: str, mesh: str, now: float) -> list[Message]:
+def accept_domain(reloading: ReloadHandler, request_id: int, domain: str, mesh: str, now: float) -> list[Outbox]:
     """Let the mesh with this id answer for the domain. Raises `LocalError`."""
     if reloading.factory.environment.is_simulated:
         raise LocalError("no-configuration", "a simulated host accepts no domains")
@@ -30,7 +30,7 @@ def accept_domain(reloading: ReloadHandler, request_id: int, domain: str, mesh: 
     return _apply(reloading, request_id, domain, wanted, now)
 
 
-def decline_domain(reloading: ReloadHandler, request_id: int, domain: str, now: float) -> list[Message]:
+def decline_domain(reloading: ReloadHandler, request_id: int, domain: str, now: float) -> list[Outbox]:
     """Undo `accept_domain`. Raises `LocalError`."""
     if reloading.factory.environment.is_simulated:
         raise LocalError("no-configuration", "a simulated host accepts no domains")
@@ -42,12 +42,12 @@ def decline_domain(reloading: ReloadHandler, request_id: int, domain: str, now: 
     return _apply(reloading, request_id, domain, wanted, now)
 
 
-def _apply(reloading: ReloadHandler, request_id: int, domain: str, wanted: Config, now: float) -> list[Message]:
+def _apply(reloading: ReloadHandler, request_id: int, domain: str, wanted: Config, now: float) -> list[Outbox]:
     response = ChangedDomain(domain=domain, changed=bool(compare(reloading.factory.config, wanted).at_once))
     return [*reloading.apply_config(wanted, now), *domain_state(reloading), m.Reply(request_id, response)]
 
 
-def domain_state(reloading: ReloadHandler) -> list[Message]:
+def domain_state(reloading: ReloadHandler) -> list[Outbox]:
     """The state message with the accepted domains. A simulated host serves no DNS, and sends none."""
     if reloading.factory.environment.is_simulated:
         return []

@@ -4,11 +4,11 @@ from collections.abc import Iterable
 
 from actors.node.environment import ActorOnDemand
 from actors.node.factory import ActorFactory
+from actors.node.mailbox import Outbox
 from actors.node.supervision import Supervisor
 from actors.runtime.address import ActorKind
 from smeg import messages as m
 from smeg.errors import LocalError, Problem
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 
 _SLOT = (ActorKind.NOTIFY, "")
@@ -33,6 +33,6 @@ class AlertSupport:
         if _SLOT not in self._supervisor.slots:
             self._supervisor.start(self._factory.make_daemon_actor(ActorKind.NOTIFY))
 
-    def forward(self, request: m.Request, meshes: Iterable[str]) -> list[Message]:
+    def forward(self, request: m.Request, meshes: Iterable[str]) -> list[Outbox]:
         with_meshes = replace(request, arguments={**request.arguments, "meshes": tuple(meshes)})
         return self._supervisor.forward(_SLOT, with_meshes, _INTERRUPTED)

@@ -7,6 +7,7 @@ next `bridge on` would connect to meshes that the user has not named with it.
 from collections.abc import Collection, Mapping
 
 from actors.control.reports.shared.lookup import find_mesh
+from actors.node.mailbox import Outbox
 from actors.node.reloading import ReloadHandler
 from smeg import messages as m
 from smeg.commands.bridges import BridgeRequest
@@ -14,11 +15,10 @@ from smeg.config.configuration import Config
 from smeg.config.userspace import check_userspace
 from smeg.edges.disk.bridge_markers import load_bridged, save_bridged
 from smeg.errors import LocalError, set_in_configuration_error
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 
 
-def switch_bridge(reloading: ReloadHandler, request_id: int, arguments: BridgeRequest, now: float) -> list[Message]:
+def switch_bridge(reloading: ReloadHandler, request_id: int, arguments: BridgeRequest, now: float) -> list[Outbox]:
     """Raises `LocalError`."""
     if reloading.factory.environment.is_simulated:
         raise LocalError("no-exits", "this daemon offers nothing to members")
@@ -56,7 +56,7 @@ def without_bridge(config: Config, meshes: Mapping[str, str], named: Collection[
     return _without(config, meshes, named or config.bridged)
 
 
-def follow_meshes(reloading: ReloadHandler, now: float) -> list[Message]:
+def follow_meshes(reloading: ReloadHandler, now: float) -> list[Outbox]:
     """Update the override for meshes that this node has left, or can read again. Call this once the meshes started."""
     config = reloading.factory.config
     meshes = reloading.meshes
@@ -70,7 +70,7 @@ def follow_meshes(reloading: ReloadHandler, now: float) -> list[Message]:
     if after.bridged == config.bridged:
         return []
 
-    out: list[Message] = []
+    out: list[Outbox] = []
     try:
         out += reloading.apply_config(after, now)
         save_bridged(after.state_dir, after.bridged)

@@ -12,6 +12,7 @@ from actors.node.configured_join import ConfiguredJoin
 from actors.node.device_support import DeviceSupport
 from actors.node.duplicate_identity import DuplicateIdentityHandler
 from actors.node.factory import ActorFactory
+from actors.node.mailbox import ForwardedRequest, Outbox
 from actors.node.mesh_entry import MeshProgress
 from actors.node.meshes import Meshes
 from actors.node.reloading import ReloadHandler
@@ -34,7 +35,6 @@ from smeg.config.accepted_domains import mesh_zones, parse_domain
 from smeg.documents.tokens import read_token
 from smeg.edges.device_host import read_peer_host, without_lan
 from smeg.errors import LocalError, Problem
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 
 _NO_STORE = Problem("interrupted", "the state folder cannot be used at the moment", "see `smeg-cli status`")
@@ -58,7 +58,7 @@ class CommandContext(Struct, frozen=True):
     def alerts(self) -> AlertSupport:
         return AlertSupport(self.factory, self.supervisor)
 
-    def to_mesh(self, kind: ActorKind = ActorKind.MESH, **extra_arguments: object) -> list[Message]:
+    def to_mesh(self, kind: ActorKind = ActorKind.MESH, **extra_arguments: object) -> list[Outbox]:
         """Forward the request to an actor of its mesh. Raises `LocalError`."""
         if self.request.arguments.get("reach"):  # It may name other meshes, which the actors of one mesh do not know.
             extra_arguments["meshes"] = self.meshes.names()
@@ -66,11 +66,11 @@ class CommandContext(Struct, frozen=True):
         entry = self.meshes.find_running(request.arguments["mesh"])
         return self.supervisor.forward((kind, entry.stored.id), request, entry.interrupted)
 
-    def to_store(self, message: Message) -> list[Message]:
+    def to_store(self, message: ForwardedRequest) -> list[Outbox]:
         return self.supervisor.forward((ActorKind.STORE, ""), message, _NO_STORE)
 
 
-type Handler[A: Fields] = Callable[[CommandContext, A], list[Message]]
+type Handler[A: Fields] = Callable[[CommandContext, A], list[Outbox]]
 HANDLERS: dict[Command[Any, Any], Handler[Any]] = {}
 
 
@@ -84,7 +84,7 @@ def handles[A: Fields](command: Command[A, Any]) -> Callable[[Handler[A]], Handl
     return register
 
 
-def dispatch(context: CommandContext) -> list[Message]:
+def dispatch(context: CommandContext) -> list[Outbox]:
     """Validate the arguments, and run the command's handler or forward the request. Raises `LocalError`."""
     command = find(context.request.command, context.request.arguments)
     arguments = validate_arguments(command, context.request.arguments)
@@ -99,7 +99,7 @@ def dispatch(context: CommandContext) -> list[Message]:
 
 
 @handles(NEW_MESH)
-def _create_mesh(context: CommandContext, arguments: NewMeshRequest) -> list[Message]:
+def _create_mesh(context: CommandContext, arguments: NewMeshRequest) -> list[Outbox]:
     if context.factory.config.is_client:
         message = "this node is a client, so others could not connect to it to join its mesh"
         raise LocalError("client-founds", message, "create the mesh on a peer, then join it from this node")
@@ -109,7 +109,7 @@ def _create_mesh(context: CommandContext, arguments: NewMeshRequest) -> list[Mes
 
 
 @handles(JOIN_MESH)
-def _join_mesh(context: CommandContext, arguments: JoinMeshRequest) -> list[Message]:
+def _join_mesh(context: CommandContext, arguments: JoinMeshRequest) -> list[Outbox]:
     if problem := context.duplicates.foreign_state():
         raise LocalError(problem.code, problem.message, problem.hint)
     token = read_token(arguments["token"], arguments.get("given_at", ""))
@@ -124,7 +124,7 @@ def _join_mesh(context: CommandContext, arguments: JoinMeshRequest) -> list[Mess
 
 
 @handles(LEAVE_MESH)
-def _leave_mesh(context: CommandContext, arguments: InMesh) -> list[Message]:
+def _leave_mesh(context: CommandContext, arguments: InMesh) -> list[Outbox]:
     """The reply is sent later, when the mesh's actors have stopped and its state is deleted."""
     entry = context.meshes.find_running(arguments["mesh"])
     entry.add_request(context.request.request_id)
@@ -134,13 +134,13 @@ def _leave_mesh(context: CommandContext, arguments: InMesh) -> list[Message]:
 
 
 @handles(RULES_APPLY)
-def _apply_rules(context: CommandContext, arguments: ApplyRulesRequest) -> list[Message]:
+def _apply_rules(context: CommandContext, arguments: ApplyRulesRequest) -> list[Outbox]:
     """Access rules may name other meshes, which the actors of one mesh do not know."""
     return context.to_mesh(meshes=context.meshes.names())
 
 
 @handles(DEVICE_HOST)
-def _describe_host_for_device(context: CommandContext, arguments: PeerHostRequest) -> list[Message]:
+def _describe_host_for_device(context: CommandContext, arguments: PeerHostRequest) -> list[Outbox]:
     """Reply with this host's addresses and DNS setup, for the WireGuard file of a device."""
     mesh = context.meshes.find_running(arguments["mesh"]).stored
     forwards_ipv6 = context.devices.services(mesh).forwards_ipv6
@@ -150,7 +150,7 @@ def _describe_host_for_device(context: CommandContext, arguments: PeerHostReques
 
 @handles(RENEW_DEVICE)
 @handles(ADD_DEVICE)
-def _add_device(context: CommandContext, arguments: AddDeviceRequest) -> list[Message]:
+def _add_device(context: CommandContext, arguments: AddDeviceRequest) -> list[Outbox]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored
     context.devices.check_new_device(mesh, arguments.get("exit", False), arguments.get("remote", False))
     return context.to_mesh()
@@ -160,7 +160,7 @@ def _add_device(context: CommandContext, arguments: AddDeviceRequest) -> list[Me
 @handles(names.ADD_SERVICE_ADDRESS)
 @handles(names.FORWARD_DOMAIN)
 @handles(names.REMOVE_NAME)
-def _change_dns_records(context: CommandContext, arguments: InMesh) -> list[Message]:
+def _change_dns_records(context: CommandContext, arguments: InMesh) -> list[Outbox]:
     config = context.factory.config
     zones = tuple(mesh_zones(config, context.meshes.names()))
     request = replace(context.request, dns_zone=config.dns_zone, mesh_zones=zones)
@@ -168,31 +168,31 @@ def _change_dns_records(context: CommandContext, arguments: InMesh) -> list[Mess
 
 
 @handles(names.ACCEPT_DOMAIN)
-def _accept_domain(context: CommandContext, arguments: names.AcceptDomainRequest) -> list[Message]:
+def _accept_domain(context: CommandContext, arguments: names.AcceptDomainRequest) -> list[Outbox]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored.id
     domain = parse_domain(arguments["domain"])
     return accept_domain(context.reloading, context.request.request_id, domain, mesh, context.now)
 
 
 @handles(names.DECLINE_DOMAIN)
-def _decline_domain(context: CommandContext, arguments: names.DomainArguments) -> list[Message]:
+def _decline_domain(context: CommandContext, arguments: names.DomainArguments) -> list[Outbox]:
     return decline_domain(context.reloading, context.request.request_id, parse_domain(arguments["domain"]), context.now)
 
 
 @handles(BRIDGE)
-def _switch_bridge(context: CommandContext, arguments: BridgeRequest) -> list[Message]:
+def _switch_bridge(context: CommandContext, arguments: BridgeRequest) -> list[Outbox]:
     return switch_bridge(context.reloading, context.request.request_id, arguments, context.now)
 
 
 @handles(NOTIFY_ADD)
-def _add_webhook(context: CommandContext, arguments: AddWebhookRequest) -> list[Message]:
+def _add_webhook(context: CommandContext, arguments: AddWebhookRequest) -> list[Outbox]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored.id
     context.alerts.start()
     return context.alerts.forward(context.request, [mesh])
 
 
 @handles(NOTIFY_OFF)
-def _remove_webhook(context: CommandContext, arguments: InMesh) -> list[Message]:
+def _remove_webhook(context: CommandContext, arguments: InMesh) -> list[Outbox]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored.id
     if not context.alerts.is_needed:
         return [m.Reply(context.request.request_id, {"changed": False})]
@@ -200,7 +200,7 @@ def _remove_webhook(context: CommandContext, arguments: InMesh) -> list[Message]
 
 
 @handles(NOTIFY_LIST)
-def _list_webhooks(context: CommandContext, arguments: InAnyMesh) -> list[Message]:
+def _list_webhooks(context: CommandContext, arguments: InAnyMesh) -> list[Outbox]:
     if name := arguments.get("mesh"):
         entries = [context.meshes.find_running(name)]
     else:
@@ -212,22 +212,22 @@ def _list_webhooks(context: CommandContext, arguments: InAnyMesh) -> list[Messag
 
 
 @handles(RELOAD)
-def _reload(context: CommandContext, arguments: NoArguments) -> list[Message]:
+def _reload(context: CommandContext, arguments: NoArguments) -> list[Outbox]:
     return context.reloading.reload(context.request.request_id, context.now)
 
 
 @handles(BACKUP)
-def _back_up(context: CommandContext, arguments: NoArguments) -> list[Message]:
+def _back_up(context: CommandContext, arguments: NoArguments) -> list[Outbox]:
     return context.to_store(m.TakeBackup(context.request.request_id))
 
 
 @handles(BACKUP_WRITTEN)
-def _note_backup(context: CommandContext, arguments: BackupWrittenRequest) -> list[Message]:
+def _note_backup(context: CommandContext, arguments: BackupWrittenRequest) -> list[Outbox]:
     known = tuple(mesh for mesh in arguments.get("meshes", ()) if mesh in context.meshes)
     return context.to_store(m.NoteBackup(context.request.request_id, known))
 
 
 @handles(ROOT_EXPORTED)
-def _note_root_key_export(context: CommandContext, arguments: InMesh) -> list[Message]:
+def _note_root_key_export(context: CommandContext, arguments: InMesh) -> list[Outbox]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored.id
     return context.to_store(m.NoteExport(context.request.request_id, mesh))

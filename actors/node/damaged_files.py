@@ -6,6 +6,7 @@ started as soon as it is readable again. The runtime overrides are a part of the
 
 from collections.abc import Collection
 
+from actors.node.mailbox import Outbox
 from actors.node.reloading import ReloadHandler
 from actors.node.supervision import Supervisor
 from actors.runtime.address import ActorKind
@@ -14,7 +15,6 @@ from smeg import messages as m
 from smeg.errors import LocalError, Problem
 from smeg.model.storage.damage import StateDamage
 from smeg.problems.daemon import MESH_DAMAGED
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
 NODE_KEYS_REGAINED = Problem("node-keys-regained", "this node's keys can be read again", "start smeg-node again")
@@ -41,9 +41,9 @@ class DamagedFiles:
         overrides = (damage.problem for damage in self._factory.config.damaged)
         return [*self._meshes.damage.problems, *overrides, *filter(None, [self._removal_failure])]
 
-    def act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Outbox]:
         """Call this only once the meshes have started."""
-        out: list[Message] = []
+        out: list[Outbox] = []
         damage = self._meshes.damage
         needs_retry = damage.unloaded or self._factory.config.damaged
         if needs_retry and schedule.is_due(self._retry_at):
@@ -85,7 +85,7 @@ class DamagedFiles:
         names, self._removed_interfaces = self._removed_interfaces, frozenset()
         return names
 
-    def _read_overrides_again(self, now: float) -> list[Message]:
+    def _read_overrides_again(self, now: float) -> list[Outbox]:
         config = self._factory.config
         read = self._factory.environment.read_overrides
         if not config.damaged or read is None:

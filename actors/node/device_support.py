@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from actors.node.environment import ActorForDevices
 from actors.node.factory import ActorFactory
+from actors.node.mailbox import Inbox
 from actors.node.supervision import Supervisor
 from actors.runtime.address import ActorKind
 from smeg import messages as m
@@ -11,7 +12,6 @@ from smeg.config.userspace import needs_kernel
 from smeg.errors import LocalError, Problem
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.problems.names import DEVICE_DNS_UNUSABLE
-from smeg.util.core import Message
 
 
 class DeviceSupport:
@@ -23,7 +23,7 @@ class DeviceSupport:
         """By mesh: what this host can do for devices, such as DNS and internet access."""
         self._import_problem: Problem | None = None
 
-    def handle(self, message: Message) -> None:
+    def handle(self, message: Inbox) -> None:
         match message:
             case m.DeviceServices(mesh):
                 self._services[mesh] = message

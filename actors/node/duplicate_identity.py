@@ -6,10 +6,11 @@ with a configured token and without admin keys moves its state aside and exits.
 `actors/program.py` starts it again, and it joins with new keys.
 """
 
-from actors.mesh.identity.duplicate_identity import DuplicateDetector, Pause
 from actors.node.configured_join import ConfiguredJoin
+from actors.node.duplicate_detector import DuplicateDetector, Pause
 from actors.node.factory import ActorFactory
 from actors.node.machine_adoption import MachineAdoption
+from actors.node.mailbox import Inbox, Outbox
 from actors.node.mesh_entry import MeshPhase
 from actors.node.meshes import Meshes
 from actors.node.supervision import Supervisor
@@ -19,7 +20,6 @@ from smeg import messages as m
 from smeg.errors import Problem, RemoteError
 from smeg.model.storage.machine import MachineChange
 from smeg.problems.members import DUPLICATE_IDENTITY, STATE_FROM_OTHER_MACHINE
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
 NEW_MEMBER_AFTER = 60.0
@@ -49,7 +49,7 @@ class DuplicateIdentityHandler:
         self._has_disconnected = False
         self._move_aside_at = 0.0
 
-    def handle(self, message: Message, now: float) -> list[Message]:
+    def handle(self, message: Inbox, now: float) -> list[Outbox]:
         match message:
             case m.DuplicateCheckContacts():
                 self._detector.set_reflectors(message)
@@ -64,7 +64,7 @@ class DuplicateIdentityHandler:
                     self._runtime.log("debug", "greeting dropped", problem=str(error.problem))
         return []
 
-    def act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Outbox]:
         self._detector.is_on_other_machine = self._adoption.original_host is not None
         out = self._detector.act(schedule)
         pause = self._detector.pause
@@ -82,7 +82,7 @@ class DuplicateIdentityHandler:
             out += self._act_while_paused(pause, schedule)
         return out
 
-    def _act_while_paused(self, pause: Pause, schedule: Schedule) -> list[Message]:
+    def _act_while_paused(self, pause: Pause, schedule: Schedule) -> list[Outbox]:
         if not self._has_disconnected:
             # Restart Gossip to close its connections, or members would keep sending this node's messages here.
             self._has_disconnected = True

@@ -10,7 +10,7 @@ from msgspec import Struct, field
 
 from actors.paths.ml_kem import INSTALLED, MlKem
 from actors.runtime.address import ActorKind
-from actors.runtime.base import Actor
+from actors.runtime.base import AnyActor
 from actors.store.actor import Disk
 from actors.wireguard_device.actor import WireGuardDeviceActor
 from actors.wireguard_device.interface import OpenBackend
@@ -23,7 +23,7 @@ from smeg.model.membership.startup import Keys
 from smeg.model.tunnels.port import WireGuardPort
 from smeg.wire.versions import VERSION
 
-MakeIoActor = Callable[[Keys], Actor]
+MakeIoActor = Callable[[Keys], AnyActor]
 
 
 class OptionalActor(Struct, frozen=True):

@@ -1,17 +1,17 @@
 """Ends the runtime override `smeg-cli exit off` when its time is over, or when the key `exitUse` has changed."""
 
+from actors.node.mailbox import Outbox
 from actors.node.reloading import ReloadHandler
 from smeg.commands.argument_limits import LONGEST_PAUSE
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import write_exit_override
 from smeg.edges.disk.state_files import EXIT
 from smeg.errors import LocalError
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 
 
-def end_exit_pause(reloading: ReloadHandler, schedule: Schedule) -> list[Message]:
+def end_exit_pause(reloading: ReloadHandler, schedule: Schedule) -> list[Outbox]:
     """Use the exit node again if `exit off --for` is over, or would last too long because the clock was set back."""
     config = reloading.factory.config
     if not config.exit.paused_until:

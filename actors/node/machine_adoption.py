@@ -4,9 +4,9 @@ After a week of them, the Store saves this machine as that of the keys. Only run
 is switched off cannot meet its original.
 """
 
+from actors.node.mailbox import Outbox
 from smeg import messages as m
 from smeg.model.storage.machine import HOURS_UNTIL_ADOPTION, MachineChange
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 
@@ -25,7 +25,7 @@ class MachineAdoption:
             return self._change.saved_host_name
         return None
 
-    def act(self, schedule: Schedule, has_duplicate: bool) -> list[Message]:
+    def act(self, schedule: Schedule, has_duplicate: bool) -> list[Outbox]:
         change = self._change
         if change is None:
             return []

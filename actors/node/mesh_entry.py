@@ -9,6 +9,7 @@ from enum import Enum, auto
 
 from msgspec import Struct, field
 
+from actors.node.mailbox import Outbox
 from actors.node.supervision import MAX_PENDING_REQUESTS
 from actors.runtime.wiring import MESH_ACTORS, Slot
 from smeg import messages as m
@@ -16,7 +17,6 @@ from smeg.documents.tokens import Token
 from smeg.errors import Problem
 from smeg.model.membership.startup import Origin
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
-from smeg.util.core import Message
 
 
 class MeshProgress(Enum):
@@ -158,7 +158,7 @@ class MeshEntry(Struct):
             state = "restarting"
         return m.MeshAnnounced(self.stored.id, self.stored.name, state)
 
-    def store_requests(self) -> list[Message]:
+    def store_requests(self) -> list[Outbox]:
         """The request to the Store actor whose reply ends this phase, if there is one."""
         if self.phase in _LOADING:
             return [m.LoadMesh(self.stored.id)]
@@ -170,7 +170,7 @@ class MeshEntry(Struct):
         """Keep only the newest ids. Older ones have timed out, because the control socket limits pending requests."""
         self.request_ids = [*self.request_ids[-MAX_PENDING_REQUESTS:], request_id]
 
-    def answer_requests(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Message]:
-        replies: list[Message] = [m.Reply(request_id, result, problem) for request_id in self.request_ids]
+    def answer_requests(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Outbox]:
+        replies: list[Outbox] = [m.Reply(request_id, result, problem) for request_id in self.request_ids]
         self.request_ids = []
         return replies

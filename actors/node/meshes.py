@@ -11,6 +11,7 @@ from math import inf
 from actors.control.reports.shared.lookup import find_mesh
 from actors.mesh import mesh_creation
 from actors.node.factory import ActorFactory
+from actors.node.mailbox import Outbox
 from actors.node.mesh_entry import MeshEntry, MeshEvent, MeshPhase, MeshProgress
 from actors.node.node_problems import NodeProblems
 from actors.node.supervision import DAY, STOP_TIMEOUT, Supervisor
@@ -29,7 +30,6 @@ from smeg.model.storage.damage import StateDamage
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.model.tunnels.interface_names import former_interface_name, interface_name
 from smeg.problems.members import ADMIN_KEYS_LEFT_BEHIND
-from smeg.util.core import Message
 from smeg.util.dns_labels import label_or_text
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
@@ -152,7 +152,7 @@ class Meshes(dict[str, MeshEntry]):
         # If no port is left, 0 lets the kernel choose one.
         return (*saved, *free[:PORTS_TRIED]) or (0,)
 
-    def started(self, started: m.MeshStarted) -> list[Message]:
+    def started(self, started: m.MeshStarted) -> list[Outbox]:
         """Mark the mesh as up, and answer the request that has created or joined it."""
         entry = self.get(started.mesh)
         if entry is None or entry.is_ending or entry.progress is MeshProgress.STARTED:
@@ -166,7 +166,7 @@ class Meshes(dict[str, MeshEntry]):
         response = JoinedMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
         return entry.answer_requests(response)
 
-    def actor_failed(self, slot: Slot, problem: Problem, now: float) -> list[Message]:
+    def actor_failed(self, slot: Slot, problem: Problem, now: float) -> list[Outbox]:
         """Restart the mesh of this actor. A mesh that was being created or joined ends instead."""
         _, mesh = slot  # A slot identifies an actor by its kind and its mesh id.
         entry = self[mesh]
@@ -178,7 +178,7 @@ class Meshes(dict[str, MeshEntry]):
         backoff_ends = self._supervisor.restart_time(slot) or now
         return self._restart(entry, not_before=backoff_ends, now=now)
 
-    def rekeyed(self, mesh: str, now: float) -> list[Message]:
+    def rekeyed(self, mesh: str, now: float) -> list[Outbox]:
         """Restart the mesh with the new WireGuard key that is on disk."""
         entry = self.get(mesh)
         if entry is None or entry.phase is not MeshPhase.RUNNING:
@@ -186,7 +186,7 @@ class Meshes(dict[str, MeshEntry]):
         self._supervisor.tell((ActorKind.HEARTBEAT, mesh), m.Restarting())
         return self._restart(entry, not_before=now, now=now)
 
-    def _restart(self, entry: MeshEntry, not_before: float, now: float) -> list[Message]:
+    def _restart(self, entry: MeshEntry, not_before: float, now: float) -> list[Outbox]:
         entry.advance(MeshEvent.RESTART)
         entry.retry_at = not_before
         self._supervisor.stop(entry.slots, now + STOP_TIMEOUT)
@@ -228,10 +228,10 @@ class Meshes(dict[str, MeshEntry]):
             entry.advance(MeshEvent.RESUME)
             self.start(entry)
 
-    def pause(self, reason: Problem, now: float) -> list[Message]:
+    def pause(self, reason: Problem, now: float) -> list[Outbox]:
         """Pause all meshes until `resume`. A mesh that was being created or joined ends instead."""
         self.pause_reason = reason
-        out: list[Message] = []
+        out: list[Outbox] = []
         for mesh, entry in self.items():
             if entry.is_member:
                 entry.advance(MeshEvent.PAUSE)
@@ -306,7 +306,7 @@ class Meshes(dict[str, MeshEntry]):
         supervisor.release([slot, (ActorKind.RELAY, entry.stored.id)])
         supervisor.stop([slot], deadline)
 
-    def deleted(self, mesh: str, keys_folder: str) -> list[Message]:
+    def deleted(self, mesh: str, keys_folder: str) -> list[Outbox]:
         """The Store has deleted the mesh. If this node had the keys of an admin, they are still in `keys_folder`."""
         entry = self.pop(mesh)
         name = entry.stored.name
@@ -321,9 +321,9 @@ class Meshes(dict[str, MeshEntry]):
             return entry.answer_requests(result | {"keys": keys_folder})
         return entry.answer_requests(result)
 
-    def act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Outbox]:
         """Take the steps that wait until the actors of a mesh have ended."""
-        out: list[Message] = []
+        out: list[Outbox] = []
         for mesh, entry in self.items():
             is_taken_down = entry.phase in (MeshPhase.STOPPING, MeshPhase.PAUSING)
             if is_taken_down:

@@ -16,7 +16,7 @@ from actors.host.plan import host_settings
 from actors.node.environment import ActorForDevices, ActorOnDemand, OptionalActor, ResolvedFallbackActor
 from actors.prober.actor import ProberActor
 from actors.runtime.address import ActorKind
-from actors.runtime.base import Actor
+from actors.runtime.base import AnyActor
 from actors.runtime.interface import Runtime
 from smeg.acl.in_memory import DryRunRulesTable
 from smeg.config.configuration import Config
@@ -92,7 +92,7 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
 
 
 def _notify_actor(runtime: Runtime, config: Config) -> OptionalActor:
-    def make(keys: Keys) -> Actor:
+    def make(keys: Keys) -> AnyActor:
         with late_imports():
             from actors.alerts.actor import NotifyActor, perform_in_thread
             from smeg.edges.disk.alerts_file import AlertsFiles
@@ -149,7 +149,7 @@ def _exit_dns_actor(runtime: Runtime, config: Config) -> OptionalActor:
     public_server = next(((each.host, each.port) for each in config.public_dns if each.port), None)
     settings = (config.dns_zone, is_exit, device_server, public_server, config.remote_devices)
 
-    def make(keys: Keys) -> Actor:
+    def make(keys: Keys) -> AnyActor:
         from actors.dns.exit_actor import make_exit_dns
 
         return make_exit_dns(runtime, keys, *settings)

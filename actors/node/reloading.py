@@ -10,6 +10,7 @@
 from actors.host.plan import host_settings
 from actors.node.environment import ActorEnvironment
 from actors.node.factory import ActorFactory
+from actors.node.mailbox import Outbox
 from actors.node.meshes import Meshes
 from actors.node.node_problems import NodeProblems
 from actors.node.overrides import run_override, save_overrides
@@ -25,7 +26,6 @@ from smeg.config.reloading import Change, compare
 from smeg.errors import LocalError, Problem
 from smeg.model.per_mesh_config import unmatched_keys
 from smeg.problems.daemon import RELOAD_FAILED
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 
 _HOST_ACTOR = (ActorKind.HOST, "")  # A daemon-wide actor has an empty mesh id.
@@ -48,7 +48,7 @@ class ReloadHandler:
         self._unconfirmed: list[m.Request] = []
         """Override commands that were saved, and are yet to be forwarded to the Host actor."""
 
-    def reload(self, request_id: int | None, now: float) -> list[Message]:
+    def reload(self, request_id: int | None, now: float) -> list[Outbox]:
         """`request_id` is None after SIGHUP, when nobody waits for an answer."""
         self._problems.clear(RELOAD_FAILED.code)
         try:
@@ -63,7 +63,7 @@ class ReloadHandler:
             self.runtime.log("warning", warning)
         return [*out, m.Reply(request_id, result)] if request_id is not None else out
 
-    def apply_override(self, request: m.Request, now: float) -> list[Message]:
+    def apply_override(self, request: m.Request, now: float) -> list[Outbox]:
         """Execute and save an override, such as `exit use`. Raises `LocalError`, and then nothing has changed."""
         if self.factory.environment.is_simulated:
             raise LocalError("no-exits", "this daemon offers nothing to members")
@@ -81,14 +81,14 @@ class ReloadHandler:
             self._supervisor.retire(_HOST_ACTOR, now)
         return self._apply(change, environment, now)
 
-    def confirm_overrides(self) -> list[Message]:
+    def confirm_overrides(self) -> list[Outbox]:
         """Have the Host actor reply once the overrides are in effect. Until then, packets can bypass an exit node."""
         requests, self._unconfirmed = self._unconfirmed, []
         if _HOST_ACTOR not in self._supervisor.slots:
             return [m.Reply(request.request_id, request.result) for request in requests]
         return [reply for request in requests for reply in self._supervisor.forward(_HOST_ACTOR, request, _NOT_SET_UP)]
 
-    def apply_config(self, wanted: Config, now: float) -> list[Message]:
+    def apply_config(self, wanted: Config, now: float) -> list[Outbox]:
         """Apply a configuration without saving it. Raises `LocalError`."""
         change = compare(self.factory.config, wanted)
         return self._apply(change, self._environment_for(change), now)
@@ -120,7 +120,7 @@ class ReloadHandler:
         assert for_config is not None, "the configuration of a simulated host never changes"
         return for_config(change.effective)
 
-    def _apply(self, change: Change, environment: ActorEnvironment, now: float) -> list[Message]:
+    def _apply(self, change: Change, environment: ActorEnvironment, now: float) -> list[Outbox]:
         config = change.effective
         before = self.factory.environment
         self.factory.environment = environment
@@ -138,7 +138,7 @@ class ReloadHandler:
             self._supervisor.retire((kind, ""), now)
 
         self._supervisor.tell(_HOST_ACTOR, m.HostConfigured(host_settings(config)))
-        out: list[Message] = [
+        out: list[Outbox] = [
             m.Reconfigured(
                 config.name, config.keep_alive_wg, config.routes, config.dns_zone, config.remote_devices, config.answers
             )

@@ -9,15 +9,15 @@ from collections.abc import Collection, Iterable
 
 from msgspec import Struct, field
 
+from actors.node.mailbox import ForwardedRequest, Order, Outbox
 from actors.runtime.address import Address
-from actors.runtime.base import Actor
+from actors.runtime.base import AnyActor
 from actors.runtime.interface import Runtime
-from actors.runtime.wiring import Slot, short_name
+from actors.runtime.wiring import ActorRegistry, Slot, short_name
 from smeg import messages as m
 from smeg.errors import Problem
 from smeg.problems.daemon import ACTOR_DOWN
 from smeg.util.backoff import Backoff
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
 DAY = 86400.0
@@ -100,7 +100,7 @@ class Supervisor:
     def _child(self, slot: Slot) -> Child:
         return self._children.setdefault(slot, Child(Backoff(self._runtime.random(f"backoff {slot}"))))
 
-    def start(self, actor: Actor) -> Address:
+    def start(self, actor: AnyActor) -> Address:
         """The actor begins to work when it gets its first `ActorRegistry`, with the other actors' addresses."""
         slot = (actor.kind, actor.mesh)
         self._last_id += 1
@@ -112,12 +112,12 @@ class Supervisor:
         child.restart_at = None
         return child.address
 
-    def tell(self, slot: Slot, message: Message) -> None:
+    def tell(self, slot: Slot, message: Order | ActorRegistry | m.Release) -> None:
         child = self._children.get(slot)
         if child is not None and child.address is not None and child.stop_deadline is None:
             child.address.tell(message)
 
-    def forward(self, slot: Slot, request: Message, if_unanswered: Problem) -> list[Message]:
+    def forward(self, slot: Slot, request: ForwardedRequest, if_unanswered: Problem) -> list[Outbox]:
         """Forward a request to the actor that has to answer it.
 
         If that actor is not running, or exits later, the reply is the error `if_unanswered`, so that the command does
@@ -152,16 +152,16 @@ class Supervisor:
         if self.restart_time(slot) is not None:
             self._children[slot].restart_at = now
 
-    def ended(self, slot: Slot) -> list[Message]:
+    def ended(self, slot: Slot) -> list[Outbox]:
         """Record that the actor has exited. Returns the error replies for requests that it may have left open."""
         child = self._children[slot]
         child.address = None
         child.stop_deadline = None
-        replies: list[Message] = list(child.fallback_replies)
+        replies: list[Outbox] = list(child.fallback_replies)
         child.fallback_replies.clear()
         return replies
 
-    def failed(self, slot: Slot, problem: Problem, now: float) -> list[Message]:
+    def failed(self, slot: Slot, problem: Problem, now: float) -> list[Outbox]:
         """Like `ended`, and sets the `restart_time` by exponential backoff. Also for an actor that was never made."""
         child = self._child(slot)
         child.was_released = False
@@ -174,9 +174,9 @@ class Supervisor:
         for slot in slots:
             self._children.pop(slot, None)
 
-    def act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Outbox]:
         """Give up on actors that have not stopped in time, and let old errors expire."""
-        out: list[Message] = []
+        out: list[Outbox] = []
         for slot, child in self._children.items():
             if schedule.is_due(child.stop_deadline):
                 event = "actor did not stop in time, and may have left settings on this host"

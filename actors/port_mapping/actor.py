@@ -7,19 +7,16 @@ from collections.abc import Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from math import inf
 
-from msgspec import Struct
-
+from actors.port_mapping.mailbox import Inbox, Outbox, RouterAnswered
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
 from smeg import messages as m
-from smeg.documents.endpoints import Endpoint
 from smeg.edges.port_mapping.mappings import PortMappings
 from smeg.edges.port_mapping.router import InternalPort, listen_for_announcements
 from smeg.edges.system.sockets import discard_waiting
 from smeg.errors import LocalError, Problem
 from smeg.util.backoff import Backoff
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
 FIRST_RETRY = 15.0
@@ -29,13 +26,7 @@ REQUEST_DELAY = 0.5
 """Debounces requests, in seconds. More meshes may start meanwhile, and routers repeat their announcements."""
 
 
-class RouterAnswered(Struct, frozen=True):
-    """The finished call of `PortMappings.keep_open`."""
-
-    call: Future[dict[InternalPort, Endpoint]]
-
-
-class PortMappingActor(Actor):
+class PortMappingActor(Actor[Inbox, Outbox]):
     kind = ActorKind.PORT_MAPPING
 
     def __init__(self, runtime: Runtime, nonce: bytes) -> None:
@@ -50,12 +41,12 @@ class PortMappingActor(Actor):
         self._backoff = Backoff(first=FIRST_RETRY, longest=LONGEST_RETRY, reset_after=inf)
         self._first_failure: Problem | None = None
 
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[Outbox]:
         if self._announcements is not None:
             self.address.watch((self._announcements.fileno(),))
         return []
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
         match message:
             case m.GossipReady():
                 self._gossip = ("TCP", message.port)
@@ -76,7 +67,7 @@ class PortMappingActor(Actor):
         self._request_at = min(self._request_at, now + REQUEST_DELAY)
         return []
 
-    def act(self, schedule: Schedule) -> Iterable[Message]:
+    def act(self, schedule: Schedule) -> Iterable[Outbox]:
         if self._gossip is None or not self._port_by_mesh:
             return []
         if not self._is_busy and schedule.is_due(self._request_at):
@@ -102,12 +93,12 @@ class PortMappingActor(Actor):
         heartbeats = ("UDP", gossip_port)
         required = (gossip, *self._port_by_mesh.values())
         call = self._thread.submit(self._mappings.keep_open, required, optional=(heartbeats,))
-        call.add_done_callback(lambda done: self.address.tell(RouterAnswered(done)))
+        call.add_done_callback(lambda done: self.post(RouterAnswered(done.result)))
 
-    def _on_router_reply(self, answer: RouterAnswered, now: float) -> Iterable[Message]:
+    def _on_router_reply(self, answer: RouterAnswered, now: float) -> Iterable[Outbox]:
         self._is_busy = False
         try:
-            mapped = answer.call.result()
+            mapped = answer.result()
         except LocalError as error:
             self._request_at = min(self._request_at, now + self._backoff.failed(now))
             self._first_failure = self._first_failure or error.problem

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv6Network
 
 from actors.prober.edges.service_probe import ServiceProbe
+from actors.prober.mailbox import Inbox, Outbox
 from actors.prober.service_monitor import ServiceMonitor
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
@@ -19,14 +20,13 @@ from smeg.edges.underlay.tcp_probe import TcpProbe
 from smeg.errors import Problem
 from smeg.model.routes.probing import POLL_EVERY, PROBE_INTERVAL, TIMEOUT, HealthCheck, OfferedNetworks
 from smeg.model.routes.problems import NO_TARGET_ANSWERS, networks_lost
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
 PAUSE_FACTOR = 50.0
 """The pause between two dumps of the host's routes, as a multiple of a dump's duration. A router may have a million."""
 
 
-class ProberActor(Actor):
+class ProberActor(Actor[Inbox, Outbox]):
     kind = ActorKind.PROBER
 
     def __init__(self, runtime: Runtime, targets: tuple[HostPort, ...], networks: Iterable[IPv6Network] = ()) -> None:
@@ -49,7 +49,7 @@ class ProberActor(Actor):
         self._services = ServiceMonitor(ServiceProbe)
         self._logged_faults: dict[str, Mapping[m.ServiceCheck, str]] = {}
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
         self._services.handle(message, now)
         return []
 
@@ -64,7 +64,7 @@ class ProberActor(Actor):
         if self._probe is not None:
             self._probe.close()
 
-    def act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Outbox]:
         now = schedule.now
         out = self._check_routes(now) if schedule.is_due(self._check_at) else []
 
@@ -95,7 +95,7 @@ class ProberActor(Actor):
             else:
                 self.runtime.log("info", "a service passes its check", service=check.host)
 
-    def _check_routes(self, now: float) -> list[Message]:
+    def _check_routes(self, now: float) -> list[Outbox]:
         before = self._network_health.lost
         changed = self._network_health.record(read_route_coverage(self._networks), now)
         # Use the faster of the last two dumps, because the host may have been suspended during one.
@@ -111,7 +111,7 @@ class ProberActor(Actor):
             self.runtime.log("warning" if lost else "info", "networks without a route", networks=unrouted)
         return [m.NetworksLost(lost)]
 
-    def _end_probe(self, probe: TcpProbe, now: float) -> list[Message]:
+    def _end_probe(self, probe: TcpProbe, now: float) -> list[Outbox]:
         probe.close()
         self._probe = None
         if not self._uplink_health.record(probe.reached, now):

@@ -10,9 +10,9 @@ from ipaddress import IPv4Address
 from math import inf
 from typing import Protocol
 
+from actors.prober.mailbox import Inbox
 from smeg import messages as m
 from smeg.model.routes.probing import FAILURE_THRESHOLD, POLL_EVERY, RECOVERED_AFTER, HealthCheck
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
 CHECK_INTERVAL = 1.0
@@ -164,7 +164,7 @@ class ServiceMonitor:
         self._start_probe = start_probe
         self._meshes: dict[str, dict[m.ServiceCheck, _RunningCheck]] = {}
 
-    def handle(self, message: Message, now: float) -> None:
+    def handle(self, message: Inbox, now: float) -> None:
         match message:
             case m.ServiceChecksWanted(mesh, checks, last_resorts):
                 self._set_checks(mesh, checks, last_resorts, now)

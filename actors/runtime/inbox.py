@@ -7,10 +7,10 @@ So each non-state message is handled with exactly the states that were sent befo
 
 from collections import deque
 
-from actors.runtime.inbox_gossip import GOSSIP_TYPES, WaitingGossip
+from actors.runtime.gossip_priority import Gossip
+from actors.runtime.inbox_gossip import WaitingGossip
 from actors.runtime.wiring import STATES, ActorRegistry, StateKey, state_key
 from smeg import messages as m
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 
 MAX_INBOX_MESSAGES = 20_000
@@ -24,6 +24,7 @@ _REQUESTS_AND_REPLIES = (m.Publish, m.Published, m.CaughtUp, m.Reply, *_STORE_RE
 _RELAYING = (m.PortOpened, m.EndpointsNeeded, m.EndpointsRead)
 NEVER_DROPPED = _ACTOR_EVENTS + _MESH_EVENTS + _CONFIG_CHANGES + _REQUESTS_AND_REPLIES + _RELAYING
 """These would not be sent again. A user's command may be dropped, because it then times out."""
+_WithDepartures = m.MembersChanged | m.FactsChanged
 
 
 class WaitingMessages:
@@ -32,8 +33,8 @@ class WaitingMessages:
     __slots__ = ("_gossip", "_newest_states", "_queue", "dropped")
 
     def __init__(self) -> None:
-        self._queue: deque[Message] = deque()
-        self._newest_states: dict[StateKey, Message] = {}
+        self._queue: deque[object] = deque()
+        self._newest_states: dict[StateKey, object] = {}
         """The states that came after everything in `_queue`, in order. Only these can still be replaced."""
         self._gossip = WaitingGossip()
         self.dropped = 0
@@ -41,14 +42,14 @@ class WaitingMessages:
     def __len__(self) -> int:
         return len(self._queue) + len(self._newest_states)
 
-    def put(self, message: Message) -> bool:
+    def put(self, message: object) -> bool:
         """Returns whether the message was added, and neither dropped nor coalesced."""
         if type(message) in STATES:
             key = state_key(message)
             older = self._newest_states.pop(key, None)
             self._newest_states[key] = message if older is None else _coalesce(older, message)
             return older is None
-        if type(message) in GOSSIP_TYPES:
+        if isinstance(message, Gossip):
             has_room = self._gossip.try_admit(message)
         else:
             has_room = len(self) - self._gossip.messages < MAX_INBOX_MESSAGES or isinstance(message, NEVER_DROPPED)
@@ -65,12 +66,12 @@ class WaitingMessages:
             self._queue = kept
         return True
 
-    def take(self) -> Message:
+    def take(self) -> object:
         """Dequeue the next message. The inbox must not be empty."""
         if not self._queue:
             return self._newest_states.pop(next(iter(self._newest_states)))
         message = self._queue.popleft()
-        if type(message) in GOSSIP_TYPES:
+        if isinstance(message, Gossip):
             self._gossip.release(message)
         return message
 
@@ -80,8 +81,8 @@ class WaitingMessages:
         self._newest_states.clear()
 
 
-def _coalesce(older: Message, newer: Message) -> Message:
+def _coalesce(older: object, newer: object) -> object:
     """The state that replaces `older`. The lists of departed members (`gone`) are deltas, so they are merged."""
-    if isinstance(newer, m.MembersChanged | m.FactsChanged) and older.gone:
+    if isinstance(newer, _WithDepartures) and isinstance(older, _WithDepartures) and older.gone:
         return replace(newer, gone=tuple(dict((*older.gone, *newer.gone)).items()))
     return newer

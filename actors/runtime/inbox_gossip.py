@@ -6,14 +6,11 @@ one pass, which keeps the amortised cost of a message low.
 
 from collections import deque
 from collections.abc import Hashable, Iterator, Sequence
-from typing import get_args
 
 from actors.runtime.gossip_priority import Gossip, Priority, priority_of
 from smeg import messages as m
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 
-GOSSIP_TYPES = frozenset(get_args(Gossip))
 MAX_BYTES = 32 * 1024 * 1024
 OVERHEAD_BYTES = 1600
 """The overhead charged for each message, and for each heartbeat in a batch. About 20,000 small messages fit."""
@@ -54,19 +51,19 @@ class WaitingGossip:
         else:
             self._bytes -= _size(message)
 
-    def shed_lowest_priority(self, inbox: deque[Message]) -> deque[Message]:
+    def shed_lowest_priority(self, inbox: deque[object]) -> deque[object]:
         """Drop superseded liveness messages, then the newest of the lowest priority. Returns the rest, in order."""
         messages = list(inbox)
         dropped = self._drop_superseded_liveness(messages)
-        candidates = [index for index, message in _newest_first(messages) if index not in dropped]
-        for index in sorted(candidates, key=lambda index: priority_of(messages[index])):
+        candidates = {index: message for index, message in _newest_first(messages) if index not in dropped}
+        for index in sorted(candidates, key=lambda index: priority_of(candidates[index])):
             if self._bytes <= LOW_WATERMARK_BYTES:
                 break
-            self.release(messages[index])
+            self.release(candidates[index])
             dropped.add(index)
         return deque(message for index, message in enumerate(messages) if index not in dropped)
 
-    def _drop_superseded_liveness(self, messages: list[Message]) -> set[int]:
+    def _drop_superseded_liveness(self, messages: list[object]) -> set[int]:
         """Returns the dropped indexes. A batch of heartbeats is trimmed in place to its senders without a newer one."""
         dropped: set[int] = set()
         seen: set[Hashable] = set()
@@ -82,12 +79,12 @@ class WaitingGossip:
                 dropped.add(index)
             elif isinstance(message, m.HeartbeatsReceived):
                 senders = tuple(sender for sender in message.senders if sender in newest)
-                messages[index] = replace(message, senders=senders)
-                self._bytes += _size(messages[index]) - _size(message)
+                messages[index] = trimmed = replace(message, senders=senders)
+                self._bytes += _size(trimmed) - _size(message)
         return dropped
 
 
-def _newest_first(messages: Sequence[Message]) -> Iterator[tuple[int, Gossip]]:
+def _newest_first(messages: Sequence[object]) -> Iterator[tuple[int, Gossip]]:
     for index in reversed(range(len(messages))):
         message = messages[index]
         if isinstance(message, Gossip) and not _is_join(message):

@@ -21,7 +21,6 @@ from msgspec.structs import astuple
 from actors.runtime.address import Address, Addressable
 from actors.runtime.inbox import WaitingMessages
 from smeg.messages import FactsChanged, Tick
-from smeg.util.core import Message
 
 WALL_START = 1_800_000_000
 """The Unix time at virtual time 0."""
@@ -32,7 +31,7 @@ MAX_EVENTS_AT_ONCE = 1_000_000
 class Processor(Protocol):
     """Models a host's CPU: decides how much virtual time its actors need for their messages."""
 
-    def handled(self, actor: Addressable, message: Message) -> None:
+    def handled(self, actor: Addressable, message: object) -> None:
         """Charge the CPU time for a message that the actor is about to handle."""
 
     def wait_of(self, actor: Addressable) -> float:
@@ -87,7 +86,7 @@ class VirtualInbox:
     def current_message(self) -> None:
         """Always None, because a simulated actor never hangs in a message."""
 
-    def tell(self, message: Message) -> None:
+    def tell(self, message: object) -> None:
         if not self.alive or not self._waiting.put(message):
             return
         self.peak = max(self.peak, len(self._waiting))
@@ -277,7 +276,7 @@ class VirtualRuntime:
         self.time = 0.0
         self.tracing = True
         """Whether every delivery is added to `trace`. Runs are faster without it."""
-        self.recorder: Callable[[str, str, Message], None] | None = None
+        self.recorder: Callable[[str, str, object], None] | None = None
         """Is called with the host, the actor and the message of every delivery."""
         self.tolerant = False
         """Whether actors may fail. For runs that test supervision."""

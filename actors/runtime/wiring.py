@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 
 from actors.runtime.address import ActorKind, Address
 from smeg import messages as m
-from smeg.util.core import Message
 
 Slot = tuple[ActorKind, str]
 """An actor's identity across restarts: its kind, and its mesh id, which is empty for daemon-wide actors."""
@@ -28,7 +27,7 @@ _ZONE_LISTENERS = (ActorKind.DNS, ActorKind.ETC_HOSTS, ActorKind.EXIT_DNS, Actor
 NAME_SERVICES = (ActorKind.DNS, ActorKind.ETC_HOSTS)
 """The actors that provide name resolution to this host."""
 
-LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
+LISTENERS: Mapping[type, tuple[ActorKind, ...]] = {
     m.AddressesFound: (ActorKind.NODE, ActorKind.PORT_MAPPING),
     m.AdminRequest: (ActorKind.CONTROL,),
     m.AdvertisementsChanged: (ActorKind.MESH, ActorKind.CONTROL, ActorKind.EXIT_DNS),
@@ -370,10 +369,10 @@ ALWAYS_SENT_STATES = frozenset(
 """States that are sent even if unchanged. The first three grow with the mesh, so comparing them would cost too much.
 For the others, a repetition has a meaning: the interface was reopened, or another reply is needed."""
 
-StateKey = tuple[type[Message], str, str]
+StateKey = tuple[type, str, str]
 
 
-def state_key(state: Message) -> StateKey:
+def state_key(state: object) -> StateKey:
     """A state supersedes earlier states with this key: type, mesh, and `source` (if several actors send the type)."""
     return type(state), getattr(state, "mesh", ""), getattr(state, "source", "")
 
@@ -395,7 +394,7 @@ class ActorRegistry:
     )
     """The results of `addresses`, by everything that they depend on."""
 
-    def listeners(self, message: Message) -> list[Slot]:
+    def listeners(self, message: object) -> list[Slot]:
         """The slots that listen to `message`, in table order. A message without a mesh goes to all meshes."""
         meshes = [message.mesh] if hasattr(message, "mesh") else sorted({mesh for _, mesh in self.slots if mesh})
         kinds = (BY_CHANNEL[message.channel],) if isinstance(message, m.Received) else LISTENERS[type(message)]
@@ -407,7 +406,7 @@ class ActorRegistry:
                 slots.append((kind, ""))
         return slots
 
-    def addresses(self, message: Message) -> tuple[Address, ...]:
+    def addresses(self, message: object) -> tuple[Address, ...]:
         channel = message.channel if isinstance(message, m.Received) else None
         # `SaveMesh` has the whole mesh instead of its id.
         mesh = "" if isinstance(message, m.SaveMesh) else getattr(message, "mesh", "")

@@ -23,6 +23,7 @@ from msgspec import Struct, field
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
+from actors.store.mailbox import Inbox, Outbox
 from smeg import messages as m
 from smeg.commands.node import Archive
 from smeg.commands.values import Changed
@@ -32,7 +33,6 @@ from smeg.errors import LocalError, Problem
 from smeg.model.storage.damage import StateDamage
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 
@@ -108,7 +108,7 @@ class _PendingWrite(Struct):
         self.added.update((document_hash(raw), raw) for raw in learned.documents)
 
 
-class StoreActor(Actor):
+class StoreActor(Actor[Inbox, Outbox]):
     kind = ActorKind.STORE
 
     def __init__(self, runtime: Runtime, open_disk: Callable[[], Disk]) -> None:
@@ -125,13 +125,13 @@ class StoreActor(Actor):
         assert self._disk is not None, "begin opened it"
         return self._disk
 
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[Outbox]:
         self._disk = self._open_disk()
         loaded = self._disk.load()
         self._reported_damage = loaded.damage
         return [loaded, *self._keys_without_backup()]
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
         match message:
             case m.SaveMesh(mesh, request_id, forget_root):
                 replies = self._save(mesh.id, request_id, lambda: self._save_mesh(mesh, forget_root))
@@ -163,7 +163,7 @@ class StoreActor(Actor):
                 return self._mark_keys_as_copied(request_id, lambda: self.disk.mark_root_exported(mesh_id))
         return []
 
-    def act(self, schedule: Schedule) -> Iterable[Message]:
+    def act(self, schedule: Schedule) -> Iterable[Outbox]:
         failures = self._write_pending(schedule.now) if schedule.is_due(self._write_at) else []
         checked = self._check_damage(schedule)
         losses = (m.DiskFailed(_NO_MESH, damage) for damage in self.disk.take_problems())
@@ -179,8 +179,8 @@ class StoreActor(Actor):
             finally:
                 self._disk.close()
 
-    def _check_damage(self, schedule: Schedule) -> list[Message]:
-        out: list[Message] = []
+    def _check_damage(self, schedule: Schedule) -> list[Outbox]:
+        out: list[Outbox] = []
         if schedule.is_due(self._check_at):
             self._check_at = None
             try:
@@ -192,12 +192,12 @@ class StoreActor(Actor):
             schedule.wake_at(self._check_at)
         return out
 
-    def _damage_if_changed(self) -> list[Message]:
+    def _damage_if_changed(self) -> list[Outbox]:
         before = self._reported_damage
         self._reported_damage = self.disk.damage
         return [m.DamageChanged(self._reported_damage)] if self._reported_damage != before else []
 
-    def _save(self, mesh: str, request_id: int, write: Callable[[], None]) -> Iterable[Message]:
+    def _save(self, mesh: str, request_id: int, write: Callable[[], None]) -> Iterable[Outbox]:
         try:
             write()
         except LocalError as error:
@@ -209,7 +209,7 @@ class StoreActor(Actor):
             self.disk.forget_root(mesh.id)
         self.disk.save_mesh(mesh)
 
-    def _save_manifest(self, message: m.SaveManifest, now: float) -> Iterable[Message]:
+    def _save_manifest(self, message: m.SaveManifest, now: float) -> Iterable[Outbox]:
         """If a command's reply comes with the manifest, write at once, and send the reply only if that has worked."""
         pending = self._pending_by_mesh.setdefault(message.mesh, _PendingWrite())
         pending.manifest = message.manifest
@@ -246,14 +246,14 @@ class StoreActor(Actor):
         self._write_at = now + RETRY_INTERVAL if failures else None
         return failures
 
-    def _load(self, mesh: str, now: float) -> Iterable[Message]:
+    def _load(self, mesh: str, now: float) -> Iterable[Outbox]:
         self._write_pending(now)
         try:
             return [m.MeshLoaded(self.disk.load_mesh(mesh))]
         except LocalError as error:
             return [m.DiskFailed(mesh, error.problem)]
 
-    def _delete_mesh(self, mesh: str, ended: EndedMesh | None) -> Iterable[Message]:
+    def _delete_mesh(self, mesh: str, ended: EndedMesh | None) -> Iterable[Outbox]:
         self._pending_by_mesh.pop(mesh, None)
         try:
             keys_folder = self.disk.forget_mesh(mesh, ended)
@@ -261,21 +261,21 @@ class StoreActor(Actor):
             return [m.DiskFailed(mesh, error.problem), m.MeshForgotten(mesh)]
         return [m.MeshForgotten(mesh, str(keys_folder or ""))]
 
-    def _set_aside(self, now: float) -> Iterable[Message]:
+    def _set_aside(self, now: float) -> Iterable[Outbox]:
         self._write_pending(now)
         try:
             return [m.StateSetAside(str(self.disk.set_aside()))]
         except LocalError as error:
             return [m.DiskFailed(_NO_MESH, error.problem)]
 
-    def _save_hours_alone(self, hours: int) -> Iterable[Message]:
+    def _save_hours_alone(self, hours: int) -> Iterable[Outbox]:
         try:
             self.disk.save_hours_alone(hours)
         except LocalError as error:
             return [m.DiskFailed(_NO_MESH, error.problem)]
         return []
 
-    def _back_up(self, request_id: int, now: float) -> Iterable[Message]:
+    def _back_up(self, request_id: int, now: float) -> Iterable[Outbox]:
         self._write_pending(now)
         try:
             unbacked_meshes = sorted(self.disk.unbacked_meshes())
@@ -284,7 +284,7 @@ class StoreActor(Actor):
             return [m.Reply(request_id, problem=error.problem)]
         return [m.Reply(request_id, Archive(archive=str(archive), meshes=unbacked_meshes, changed=True))]
 
-    def _mark_keys_as_copied(self, request_id: int, write_mark: Callable[[], None]) -> Iterable[Message]:
+    def _mark_keys_as_copied(self, request_id: int, write_mark: Callable[[], None]) -> Iterable[Outbox]:
         try:
             before = self.disk.unbacked_meshes(), self.disk.unbacked_roots()
             write_mark()
@@ -293,7 +293,7 @@ class StoreActor(Actor):
             return [m.Reply(request_id, problem=error.problem)]
         return [m.Reply(request_id, Changed(changed=changed)), *self._keys_without_backup()]
 
-    def _keys_without_backup(self) -> Iterable[Message]:
+    def _keys_without_backup(self) -> Iterable[Outbox]:
         try:
             return [m.KeysWithoutBackup(self.disk.unbacked_meshes(), self.disk.unbacked_roots())]
         except LocalError:

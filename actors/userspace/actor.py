@@ -16,6 +16,7 @@ from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
 from actors.userspace.edges.gateway import Gateway
 from actors.userspace.edges.listeners import Listeners
+from actors.userspace.mailbox import Inbox, Outbox
 from smeg import messages as m
 from smeg.config.configuration import Config
 from smeg.documents.endpoints import Endpoint
@@ -27,7 +28,6 @@ from smeg.edges.underlay.http_proxy import proxy_for_programs
 from smeg.errors import Problem, suppress_codes
 from smeg.problems.interfaces import LISTEN_FAILED, USER_REFUSED
 from smeg.problems.kind import DEFAULT_REMEDY
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
 RETRY_INTERVAL = 1.0
@@ -38,7 +38,7 @@ _MAX_SHOWN = 16
 _FIRST_UNPRIVILEGED_PORT = 1024
 
 
-class UserspaceActor(Actor):
+class UserspaceActor(Actor[Inbox, Outbox]):
     """Owns the listening sockets, and hands their connections to `Gateway`, which connects them to the meshes."""
 
     kind = ActorKind.USERSPACE
@@ -66,7 +66,7 @@ class UserspaceActor(Actor):
         """Refused connections that any thread has reported, and that `act` has yet to move to `_shown_until`."""
         self._shown_until: dict[Problem, float] = {}
 
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[Outbox]:
         STACKS.inbound = self._gateway
 
         # A logout removes a user's default runtime directory. So the proxy's socket goes to one that lasts.
@@ -81,7 +81,7 @@ class UserspaceActor(Actor):
     def _report(self, refusal: Problem) -> None:
         """Any thread may call this."""
         self._new_refusals.append(refusal)
-        self.address.tell(m.Tick())
+        self.post(m.Tick())
 
     def _update_refusals(self, schedule: Schedule) -> None:
         while self._new_refusals:
@@ -90,7 +90,7 @@ class UserspaceActor(Actor):
         newest = list(self._shown_until.items())[-_MAX_SHOWN:]
         self._shown_until = {refusal: until for refusal, until in newest if not schedule.is_due(until)}
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
         if isinstance(message, m.Readable):
             for uid in set(self._listeners.accept()):
                 self._report(_user_refused(uid))
@@ -117,7 +117,7 @@ class UserspaceActor(Actor):
                 with suppress_codes("device-gone"):  # Its successor is announced by `InterfaceReady`.
                     helper.set_addressing(version=4, addressing=([*addresses], [*mtus]))
 
-    def act(self, schedule: Schedule) -> Iterable[Message]:
+    def act(self, schedule: Schedule) -> Iterable[Outbox]:
         """Try to open the sockets that are still missing, and report what is served."""
         self._update_refusals(schedule)
         if not schedule.is_due(self._open_at):

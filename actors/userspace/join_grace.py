@@ -4,13 +4,13 @@ from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address, ip_network
 from math import inf
 
+from actors.userspace.mailbox import Inbox
 from smeg import messages as m
 from smeg.acl.effective_rules import effective_rules
 from smeg.acl.entities import known_entities
 from smeg.acl.services import Service
 from smeg.acl.verdicts import Evaluator
 from smeg.model.mesh_facts import MeshFacts
-from smeg.util.core import Message
 
 GRACE_SECONDS = 30.0
 
@@ -22,7 +22,7 @@ class JoinGrace:
         self._by_interface: dict[str, m.MeshStarted] = {}
         self._facts: dict[str, MeshFacts] = {}
 
-    def update(self, message: Message) -> None:
+    def update(self, message: Inbox) -> None:
         match message:
             case m.MeshStarted():
                 self._by_interface[message.interface] = message

@@ -3,10 +3,10 @@
 from collections.abc import Iterable, Iterator
 from ipaddress import IPv4Address, IPv4Network, IPv6Address
 
+from actors.userspace.mailbox import Inbox
 from smeg import messages as m
 from smeg.dns.named_mesh import NamedMesh
 from smeg.dns.zone import Zone
-from smeg.util.core import Message
 from smeg.util.prefixes import Network
 
 Address = IPv4Address | IPv6Address
@@ -22,8 +22,9 @@ class UserspaceRoutes:
         self._interfaces: dict[str, m.InterfaceReady] = {}
         self._ipv4_mtus: dict[str, tuple[tuple[IPv4Network, int], ...]] = {}
 
-    def update(self, message: Message) -> None:
-        self._zone.update(message)
+    def update(self, message: Inbox) -> None:
+        if isinstance(message, m.ZoneUpdate):
+            self._zone.update(message)
         match message:
             case m.InterfaceReady(mesh):
                 self._interfaces[mesh] = message

@@ -251,12 +251,14 @@ class Interface:
 
     def limit_batches(self, packets: int | None) -> bool:
         """Limit the packets in a batch, if this WireGuard may send batches. Returns whether that worked."""
+        if self.backend is None:
+            return False
         try:
             if isinstance(self.backend, BatchingBackend):
                 self.backend.limit_batches(packets)
         except LocalError:
             return False
-        return self.backend is not None
+        return True
 
     def send_keepalives(self, endpoints: Mapping[bytes, Endpoint | None], restart: bool = False) -> None:
         """Make WireGuard send a keepalive to these peers, and set these endpoints. None leaves an endpoint as it is.

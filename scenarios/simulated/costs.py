@@ -13,7 +13,6 @@ The model omits process startup, signatures, and all work that grows with the si
 """
 
 from smeg import messages as m
-from smeg.util.core import Message
 
 DISPATCH = 0.055e-3
 """Delivering any message to an actor, including a `Tick`."""
@@ -29,7 +28,7 @@ HANDSHAKE = 2.6e-3
 """A new connection, at each end. The model runs it beside the actors, but in a daemon the Gossip actor does it."""
 
 
-def of_message(message: Message) -> float:
+def of_message(message: object) -> float:
     """The cost for the actor that gets this message. The Gossip actor also pays for what it reads and sends."""
     match message:
         case m.Received():

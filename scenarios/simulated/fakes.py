@@ -7,11 +7,15 @@ from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 from typing import Protocol
 
+from actors.control import mailbox as control
 from actors.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
+from actors.prober import mailbox as prober
 from actors.prober.service_monitor import ServiceMonitor
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
+from actors.runtime.mailbox import Direct
+from actors.wireguard_device import mailbox as device
 from actors.wireguard_device.actor import WireGuardDeviceActor
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
@@ -26,7 +30,6 @@ from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
 from smeg.model.tunnels.local_addresses import LocalAddresses
 from smeg.model.tunnels.port import OffloadResult, Outgoing, WireGuardPort
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 
@@ -34,10 +37,13 @@ from smeg.util.schedule import Schedule
 class Listener(Protocol):
     """Gets the messages to a console."""
 
-    def on_message(self, message: Message) -> None: ...
+    def on_message(self, message: control.Inbox) -> None: ...
 
 
-class Console(Actor):
+type _ConsoleInbox = control.Inbox | Direct[m.Request]
+
+
+class Console(Actor[_ConsoleInbox, control.Outbox]):
     """A fake control actor. It forwards the scenario's requests to the daemon, and all other messages to `listener`."""
 
     kind = ActorKind.CONTROL
@@ -46,10 +52,10 @@ class Console(Actor):
         super().__init__(runtime)
         self._listener = listener
 
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[control.Outbox]:
         return [m.ControlReady()]
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: _ConsoleInbox, now: float) -> Iterable[control.Outbox]:
         if isinstance(message, m.Request):
             return [message]
         self._listener.on_message(message)
@@ -192,7 +198,10 @@ class _InstantProbe:
         pass
 
 
-class Prober(Actor):
+type _ProberInbox = prober.Inbox | Direct[ProbeResult]
+
+
+class Prober(Actor[_ProberInbox, prober.Outbox]):
     """A prober whose results are set by `ProbeResult` messages. Service addresses have the daemon's own hysteresis."""
 
     kind = ActorKind.PROBER
@@ -203,17 +212,17 @@ class Prober(Actor):
         self._checks_uplink = checks_uplink
         self._services = ServiceMonitor(self._probe_service)
 
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[prober.Outbox]:
         return self.handle(ProbeResult(self._reached), now)
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
-        self._services.handle(message, now)
+    def handle(self, message: _ProberInbox, now: float) -> Iterable[prober.Outbox]:
         if not isinstance(message, ProbeResult):
+            self._services.handle(message, now)
             return []
         self._reached = message.reached
         return [m.UplinkChanged(message.reached)] if self._checks_uplink else []
 
-    def act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[prober.Outbox]:
         return [*self._services.act(schedule)]
 
     def _probe_service(self, check: m.ServiceCheck, must_react: bool) -> _InstantProbe:
@@ -317,10 +326,10 @@ class LiteralUnderlay:
 class NullDevice(WireGuardDeviceActor):
     """A WireGuard device actor without an interface, so that thousands of nodes need not configure each other."""
 
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[device.Outbox]:
         return [m.InterfaceReady(self.mesh, "none", "dry-run", 51820)]
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: device.Inbox, now: float) -> Iterable[device.Outbox]:
         return ()
 
 

@@ -8,11 +8,11 @@ scripts.
 from collections.abc import Callable, Iterable
 from ipaddress import IPv6Address
 
+from actors.wireguard_device.mailbox import Inbox, Outbox
 from actors.wireguard_device.meter import HOST_PING
 from scenarios.simulated.fakes import LiteralUnderlay, NullDevice
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
-from smeg.util.core import Message
 
 
 class InstantUnderlay(LiteralUnderlay):
@@ -48,11 +48,11 @@ class ProbingDevice(NullDevice):
 
     _underlay: AssumedTunnels
 
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[Outbox]:
         self._underlay.meshes.add(self.mesh)
         return super().begin(now)
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: Inbox, now: float) -> Iterable[Outbox]:
         if isinstance(message, m.HostProbeNeeded) and self._underlay.is_answered(self.mesh, message.member):
             return [m.HostProbeAnswered(self.mesh, message.member)]
         return ()

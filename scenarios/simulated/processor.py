@@ -9,7 +9,6 @@ from actors.runtime.address import Addressable
 from actors.runtime.virtual import VirtualRuntime
 from scenarios.simulated import costs
 from smeg.messages import FactsChanged, MembersChanged
-from smeg.util.core import Message
 
 SHORTEST_WAIT = 0.005
 """Shorter waits, in seconds, are skipped, so that a lightly loaded host needs no timer events."""
@@ -37,7 +36,7 @@ class Processor:
         self._advance()
         self._share = share
 
-    def handled(self, actor: Addressable, message: Message) -> None:
+    def handled(self, actor: Addressable, message: object) -> None:
         if isinstance(message, FactsChanged) and message.members is not self._members.get((actor, message.mesh)):
             self._members[actor, message.mesh] = message.members
             message = message.members

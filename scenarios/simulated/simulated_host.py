@@ -8,9 +8,10 @@ from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from typing import Any
 
 from actors.acl.actor import RulesActor
+from actors.control.mailbox import Inbox
 from actors.node.environment import ActorEnvironment, ActorOnDemand, OptionalActor
 from actors.runtime.address import ActorKind, Addressable
-from actors.runtime.base import Actor
+from actors.runtime.base import AnyActor
 from actors.wireguard_device.underlay import Underlay
 from scenarios.simulated.fakes import Prober, ProbeResult
 from scenarios.simulated.gossip import FutureVersionTransport, SimulatedGossip
@@ -32,7 +33,6 @@ from smeg.errors import LocalError
 from smeg.model.membership.members import Members
 from smeg.model.membership.startup import Keys
 from smeg.model.tunnels.interface import Backend, InterfaceSpec
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 
 
@@ -65,7 +65,7 @@ class SimulatedHost(Host):
         world: World,
         number: int,
         name: str,
-        observe: Callable[[SimulatedHost, Message], None],
+        observe: Callable[[SimulatedHost, object], None],
         make_interface: Callable[[str], SimulatedInterface] | None,
         make_underlay: Callable[[SimulatedHost], Underlay],
     ) -> None:
@@ -153,15 +153,15 @@ class SimulatedHost(Host):
         assert self.processor is not None, "all hosts of a script that throttles have one"
         self.processor.set_share(share or self._usual_share)
 
-    def _gossip(self, keys: Keys) -> Actor:
+    def _gossip(self, keys: Keys) -> AnyActor:
         machine = Machine(self.world.network, self.station, lambda: self.addresses, self.processor, self._usual_share)
         transport = FutureVersionTransport if self.is_later_version else SimulatedTransport
         return SimulatedGossip(self._runtime, keys, machine, transport)
 
-    def _prober(self, checks_uplink: bool, keys: Keys) -> Actor:
+    def _prober(self, checks_uplink: bool, keys: Keys) -> AnyActor:
         return Prober(self._runtime, self._probe_succeeds, checks_uplink)
 
-    def _rules(self, keys: Keys) -> Actor:
+    def _rules(self, keys: Keys) -> AnyActor:
         return RulesActor(self._runtime, self.key, lambda name: self._tables.setdefault(name, DryRunRulesTable(name)))
 
     def allows_ping(self, source: IPv6Address, target: IPv6Address) -> bool:
@@ -300,7 +300,7 @@ class SimulatedHost(Host):
             self._paths[mesh] = {row["name"]: row["path"] for row in self.dashboard.members(mesh)["members"]}
         return self._paths[mesh]
 
-    def on_message(self, message: Message) -> None:
+    def on_message(self, message: Inbox) -> None:
         self._observe(self, message)
         if self.internet is not None and not isinstance(message, m.Reply):
             self.dashboard.update(message, now=self._runtime.now())

@@ -9,7 +9,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from smeg import messages as m
 from smeg.model.membership.members import Members
 from smeg.model.settings.dns_records import DnsRecord, DnsRecords
-from smeg.util.core import Message
 from smeg.util.domains import MAX_DOMAINS, closest, is_within, outermost
 
 
@@ -25,7 +24,7 @@ class ExternalDomains:
         self._endpoints: frozenset[str] | None = None
         """The host names in the members' endpoints. Computed lazily, because most hosts never need them."""
 
-    def update(self, message: Message) -> bool:
+    def update(self, message: m.DomainsAccepted | m.FactsChanged | m.MeshStopped) -> bool:
         """Apply a state update. Returns whether the DNS records or the accepted domains have changed."""
         match message:
             case m.DomainsAccepted(domains):
@@ -41,7 +40,6 @@ class ExternalDomains:
                 self._members.pop(mesh, None)
                 self._endpoints = None
                 return self.dns_records.pop(mesh, None) is not None
-        return False
 
     def mesh_of(self, name: str) -> str | None:
         """The id of the mesh that may define this name on this host."""

@@ -7,7 +7,6 @@ from smeg import messages as m
 from smeg.dns.external_domains import ExternalDomains
 from smeg.dns.named_mesh import NamedMesh
 from smeg.model.settings.dns_records import DnsRecord, full_name
-from smeg.util.core import Message
 
 Name = tuple[str, ...]
 """Labels in lower case, without the root."""
@@ -39,10 +38,11 @@ class ZoneMeshes:
     def nameserver_name(self) -> Name:
         return ("ns", *self.apex)
 
-    def update(self, message: Message) -> None:
-        """Apply a state update from another actor. Other messages are ignored."""
-        if self.external.update(message):
-            self.version += 1
+    def update(self, message: m.ZoneUpdate | m.Ipv4Routed) -> None:
+        """Apply a state update from another actor."""
+        match message:
+            case m.DomainsAccepted() | m.FactsChanged() | m.MeshStopped() if self.external.update(message):
+                self.version += 1
         match message:
             case m.FactsChanged(mesh_id, facts):
                 changed = self._mesh(mesh_id).set_facts(facts)
@@ -66,7 +66,7 @@ class ZoneMeshes:
             case m.MeshStopped(mesh_id):
                 changed = self._meshes.pop(mesh_id, None) is not None
                 self.started.pop(mesh_id, None)
-            case _:
+            case m.DomainsAccepted():
                 return
         self._update_count += 1
         if changed:

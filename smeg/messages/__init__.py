@@ -6,7 +6,7 @@ A new message needs a class in one of the modules below, and its receivers in `a
 re-exports all classes, so that callers can write `m.Tick`.
 """
 
-# ruff: noqa: F403
+# ruff: noqa: F403, F405
 from smeg.messages.configuration import *
 from smeg.messages.control import *
 from smeg.messages.gossip import *
@@ -21,3 +21,6 @@ from smeg.messages.relay_choice import *
 from smeg.messages.relaying import *
 from smeg.messages.routing import *
 from smeg.messages.store import *
+
+ZoneUpdate = DomainsAccepted | FactsChanged | LivenessChanged | MeshStarted | MeshStopped | RoutesChanged
+"""What an actor needs to keep a copy of the meshes' DNS zone."""

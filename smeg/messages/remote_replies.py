@@ -6,20 +6,19 @@ from smeg import messages as m
 from smeg.commands.protocol import encode_reply
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.util.core import Message
 from smeg.wire.payloads import MAX_PAYLOAD, PayloadKind, pack
 from smeg.wire.sealed import fits
 
 MAX_BODY = MAX_PAYLOAD - 1024
 
 
-def addressed(mesh: str, to: NodeKey, payload: bytes, sealed: bool) -> Message:
+def addressed(mesh: str, to: NodeKey, payload: bytes, sealed: bool) -> m.SendSealed | m.SendMember:
     return m.SendSealed(mesh, to, payload) if sealed else m.SendMember(mesh, m.Channel.DEVICES, to, payload)
 
 
 def response_to(
     mesh: str, admin: NodeKey, request_id: bytes, answer: Mapping[str, object] | Problem, sealed: bool = False
-) -> Message:
+) -> m.SendSealed | m.SendMember:
     if sealed and isinstance(answer, Problem):
         answer = Problem(answer.code, "", "")  # Its text may name other meshes.
     body = encode_reply(answer)

@@ -8,7 +8,6 @@ from collections.abc import Collection
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.model.membership.members import Members
-from smeg.util.core import Message
 
 
 class OutdatedEvidence:
@@ -18,7 +17,9 @@ class OutdatedEvidence:
         self._members = Members()
         self._pruned: frozenset[NodeKey] = frozenset()
 
-    def apply(self, message: Message) -> Collection[NodeKey]:
+    def apply(
+        self, message: m.SleptOrMoved | m.LinkRestored | m.LivenessChanged | m.MembersChanged
+    ) -> Collection[NodeKey]:
         """Track a message, and return the members whose path failures it makes outdated.
 
         A NAT router's new address is in no member's record. It shows only as a gossip connection that is restored, or
@@ -38,4 +39,3 @@ class OutdatedEvidence:
                 self._members = after
                 stayed = (key for key in after.changed_since(before) if key in before and key in after)
                 return [key for key in stayed if before[key].record.wireguard != after[key].record.wireguard]
-        return ()

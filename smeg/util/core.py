@@ -5,22 +5,21 @@ A core usually inherits `settle` and `next_deadline` from `smeg.util.schedule.Sc
 """
 
 from collections.abc import Iterable
-from typing import Any, Protocol
+from typing import Protocol
 
 from smeg.errors import Problem
 
-Message = Any
-"""One of the immutable values in `messages`."""
 
+class Core[In, Out](Protocol):
+    """`In` and `Out` are the `Inbox` and the `Outbox` in the actor's `mailbox.py`."""
 
-class Core(Protocol):
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[Out]:
         """Called once, before all other methods."""
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: In, now: float) -> Iterable[Out]:
         """Process one message. Returns the messages to send. `now` is in monotonic seconds."""
 
-    def settle(self, now: float) -> Iterable[Message]:
+    def settle(self, now: float) -> Iterable[Out]:
         """Do deferred work, batched over all messages since the last call. Called when the inbox is empty."""
 
     def next_deadline(self) -> float | None:

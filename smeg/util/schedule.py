@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable
 from math import inf
 
 from smeg.errors import Problem
-from smeg.util.core import Message
 
 MAX_ROUNDS = 100
 """Consecutive calls of `act`, after which the inbox is served. So a deadline that is always due cannot starve it."""
@@ -42,9 +41,9 @@ class Schedule:
             self.deadline = time
 
 
-def act_until_settled(act: Callable[[Schedule], Iterable[Message]], now: float) -> tuple[list[Message], float | None]:
+def act_until_settled[Out](act: Callable[[Schedule], Iterable[Out]], now: float) -> tuple[list[Out], float | None]:
     """Call `act` until no deadline is due. Returns its messages, and the next deadline."""
-    out: list[Message] = []
+    out: list[Out] = []
     for _ in range(MAX_ROUNDS):
         schedule = Schedule(now)
         out += act(schedule)
@@ -53,17 +52,17 @@ def act_until_settled(act: Callable[[Schedule], Iterable[Message]], now: float) 
     return out, now
 
 
-class Scheduled:
+class Scheduled[Out]:
     """The base class of actors and their state machines. It implements `settle` and `next_deadline` of
     `smeg.util.core.Core` in terms of the subclass's `act`."""
 
     _deadline: float | None = None
 
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[Out]:
         """Called once, before all other methods. An actor can reach the other actors by then."""
         return ()
 
-    def act(self, schedule: Schedule) -> Iterable[Message]:
+    def act(self, schedule: Schedule) -> Iterable[Out]:
         """Do the work that is due, or that earlier messages have deferred. Returns the messages to send."""
         return ()
 
@@ -71,7 +70,7 @@ class Scheduled:
         """All problems that there are now, for `status`. Called after each `settle`, so it has to be cheap."""
         return ()
 
-    def settle(self, now: float) -> Iterable[Message]:
+    def settle(self, now: float) -> Iterable[Out]:
         out, self._deadline = act_until_settled(self.act, now)
         return out
 

@@ -21,7 +21,6 @@ from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import Hooks
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import Backend, InterfaceSpec, InterfaceState, Operation, SetPeer, WgPeer
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeStore
 
@@ -98,9 +97,9 @@ class Recipient(Actor):
 
     def __init__(self, runtime: Runtime) -> None:
         super().__init__(runtime)
-        self.received: list[Message] = []
+        self.received: list[object] = []
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: object, now: float) -> Iterable[object]:
         self.received.append(message)
         return []
 
@@ -155,7 +154,7 @@ class Bench:
             found = found.change({OWN.key: replace(own, certified=replace(own.certified, grant=grant))})
         self.on_message(m.MembersChanged(HOME.id, found))
 
-    def on_message(self, message: Message) -> None:
+    def on_message(self, message: object) -> None:
         self._address.tell(message)
 
     def run(self, seconds: float) -> None:

@@ -11,7 +11,6 @@ from smeg import messages as m
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError
 from smeg.model.tunnels.interface import Backend, InterfaceSpec
-from smeg.util.core import Message
 
 HB = 1.0
 
@@ -76,7 +75,7 @@ def actor_of(host: Host, kind: ActorKind, mesh: str = "") -> Actor:
     return actors(host)[f"{kind.value}@{full}" if full else kind.value]
 
 
-def raising(message: Message, now: float) -> Iterable[Message]:
+def raising(message: object, now: float) -> Iterable[object]:
     raise LocalError("sabotage", "somebody broke this actor")
 
 

@@ -28,7 +28,6 @@ from smeg.model.membership.members import Members
 from smeg.model.membership.startup import Keys
 from smeg.paths.desired_state import desired_state
 from smeg.paths.view import View
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeStore
 
@@ -52,12 +51,12 @@ class Control:
         self.actor = actor
         self._client = client
 
-    def tell(self, *messages: Message, now: float = 0.0) -> None:
+    def tell(self, *messages: object, now: float = 0.0) -> None:
         for message in messages:
             self.actor.handle(message, now)
         self.actor.settle(now)
 
-    def send(self, command: str, **arguments: str) -> list[Message]:
+    def send(self, command: str, **arguments: str) -> list[object]:
         """Returns the messages for other actors."""
         self._client.send(encode_request(Command(command, arguments or {"mesh": "home"})))
         assert self.actor._server is not None
@@ -92,7 +91,7 @@ def control(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Control
 
 
 @pytest.mark.parametrize("reports", list(permutations((STARTED, MEMBERS, APPLIED))))
-def test_a_mesh_is_active_only_after_all_reports(control: Control, reports: tuple[Message, ...]) -> None:
+def test_a_mesh_is_active_only_after_all_reports(control: Control, reports: tuple[object, ...]) -> None:
     for report in reports:
         assert control.state() == "starting"
         control.tell(report)
@@ -120,7 +119,7 @@ def test_a_query_waits_for_the_interface_of_a_mesh_that_has_started(control: Con
 @pytest.mark.parametrize(
     "report", [m.InterfaceFailed(HOME.id, Problem("device-failed", "no")), replace(MEMBERS, members=Members())]
 )
-def test_no_query_waits_for_an_interface_that_cannot_be_set_up(control: Control, report: Message) -> None:
+def test_no_query_waits_for_an_interface_that_cannot_be_set_up(control: Control, report: object) -> None:
     control.tell(MEMBERS, STARTED, report)
     control.send("plan")
     assert not control.defers
@@ -215,16 +214,16 @@ def test_the_watchdog_is_fed_although_the_inbox_is_never_empty(watched: ControlA
 
 
 @pytest.fixture
-def told(control: Control, monkeypatch: pytest.MonkeyPatch) -> SimpleQueue[Message]:
+def told(control: Control, monkeypatch: pytest.MonkeyPatch) -> SimpleQueue[object]:
     """The messages that other threads send to the Control actor."""
-    messages: SimpleQueue[Message] = SimpleQueue()
+    messages: SimpleQueue[object] = SimpleQueue()
     monkeypatch.setattr(type(control.actor.address), "tell", lambda self, message: messages.put(message))
     control.tell(MEMBERS, STARTED, APPLIED)
     return messages
 
 
 def test_status_is_answered_during_a_check_of_rules(
-    control: Control, told: SimpleQueue[Message], monkeypatch: pytest.MonkeyPatch
+    control: Control, told: SimpleQueue[object], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     may_finish = Event()
     check = RulesReport.check
@@ -240,7 +239,7 @@ def test_status_is_answered_during_a_check_of_rules(
     assert "nobody: is no member" in control.answer()["mistakes"][0]["message"]
 
 
-def test_the_error_of_a_slow_query_reaches_its_client(control: Control, told: SimpleQueue[Message]) -> None:
+def test_the_error_of_a_slow_query_reaches_its_client(control: Control, told: SimpleQueue[object]) -> None:
     control.send("rules-preview", mesh="home", change="undo")
     control.tell(told.get(timeout=20))
     assert control.answer().code == "no-trial"

@@ -16,7 +16,6 @@ from actors.runtime.base import Actor
 from actors.runtime.threads import ThreadedRuntime
 from actors.runtime.wiring import LISTENERS, ActorRegistry
 from smeg import messages as m
-from smeg.util.core import Message
 from tests.edges.resolvers import giving, records, resolver_factory, silent
 from tests.edges.transports import free_port
 from tests.helpers.left_out import need_address
@@ -31,9 +30,9 @@ NOT_SERVED = m.ExitDnsServed(frozenset())
 
 class Recorder(Actor):
     kind = LISTENERS[m.ExitDnsServed][0]
-    last: Message | None = None
+    last: object | None = None
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: object, now: float) -> Iterable[object]:
         self.last = message
         return []
 

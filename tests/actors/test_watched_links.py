@@ -10,12 +10,11 @@ from contextlib import closing
 
 import pytest
 
+from actors.gossip.edges.dispatcher import HOLD_SECONDS
 from actors.gossip.edges.events import AddressReported, Reason
 from actors.gossip.edges.limits import Limits
-from actors.gossip.edges.outbox import HOLD_SECONDS
 from smeg import messages as m
 from smeg.documents.keys import x25519_public
-from smeg.util.core import Message
 from tests.actors.watched_peers import (
     HOME,
     PEER,
@@ -175,7 +174,7 @@ def test_the_actor_asks_to_be_woken_for_each_attempt_and_each_held_message(proce
     # All periodic timers start again at this time.
     actor, now = observer.actor, time.monotonic() + 100
 
-    def wakes_after(message: Message, now: float) -> float | None:
+    def wakes_after(message: object, now: float) -> float | None:
         actor.handle(message, now)
         # libzmq's thread reports each step of an attempt, and the actor wants to read such an event at once.
         for _ in range(10):
@@ -188,8 +187,8 @@ def test_the_actor_asks_to_be_woken_for_each_attempt_and_each_held_message(proce
     assert wakes_after(m.SendMember(HOME.id, m.Channel.HEARTBEAT, PEER.key, b"beat"), now) == now + 0.5
     wakeups = [now + 0.5]
     while wakeups[-1] < now + HOLD_SECONDS:
-        assert actor.outbox.unanswered == 0
+        assert actor.dispatcher.unanswered == 0
         wakeups.append(wakes_after(m.Tick(), wakeups[-1]))
         assert wakeups[-1] > wakeups[-2]
     wakes_after(m.Tick(), wakeups[-1])
-    assert (wakeups[-1], actor.outbox.unanswered) == (now + HOLD_SECONDS, 1)
+    assert (wakeups[-1], actor.dispatcher.unanswered) == (now + HOLD_SECONDS, 1)

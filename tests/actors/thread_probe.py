@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
-from smeg.util.core import Message
 
 TIMEOUT = 60.0
 """Seconds that a test waits at most for something that has to happen."""
@@ -19,14 +18,14 @@ class Probe(Actor):
 
     def __init__(self, runtime: Runtime) -> None:
         super().__init__(runtime)
-        self.got: list[Message] = []
+        self.got: list[object] = []
         self.threads: set[int] = set()
         self.news = threading.Condition()
-        self.does: Callable[[Message, float], Iterable[Message]] = lambda message, now: []
+        self.does: Callable[[object, float], Iterable[object]] = lambda message, now: []
         self.deadline: float | None = None
         self.closed = threading.Event()
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: object, now: float) -> Iterable[object]:
         self.threads.add(threading.get_ident())
         out = list(self.does(message, now))
         with self.news:
@@ -45,5 +44,5 @@ class Probe(Actor):
         with self.news:
             return self.news.wait_for(condition, TIMEOUT)
 
-    def count(self, kind: type[Message]) -> int:
+    def count(self, kind: type) -> int:
         return sum(isinstance(message, kind) for message in self.got)

@@ -8,7 +8,6 @@ from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
 from actors.runtime.virtual import VirtualHost
 from actors.runtime.wiring import ActorRegistry
-from smeg.util.core import Message
 
 
 class Probe(Actor):
@@ -17,22 +16,22 @@ class Probe(Actor):
     kind = ActorKind.ROUTING
 
     def __init__(
-        self, runtime: Runtime, does: Callable[[Message, float], Iterable[Message]] | None = None, mesh: str = ""
+        self, runtime: Runtime, does: Callable[[object, float], Iterable[object]] | None = None, mesh: str = ""
     ) -> None:
         super().__init__(runtime, mesh)
         self.does = does
-        self.got: list[Message] = []
+        self.got: list[object] = []
         self.at: list[float] = []
         self.deadline: float | None = None
         self.settled = 0
         self.closed = 0
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: object, now: float) -> Iterable[object]:
         self.got.append(message)
         self.at.append(now)
         return self.does(message, now) if self.does is not None else []
 
-    def settle(self, now: float) -> Iterable[Message]:
+    def settle(self, now: float) -> Iterable[object]:
         self.settled += 1
         return []
 

@@ -20,7 +20,6 @@ from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
 from smeg.model.membership.members import Members
 from smeg.model.membership.startup import Keys
-from smeg.util.core import Message
 from tests.edges.transports import HOST, fill
 from tests.helpers.builders import MadeMesh, Node, NodeStore
 from tests.helpers.nodes import GENEROUS
@@ -69,14 +68,14 @@ class Observer:
         keys = Keys(OBSERVER.identity, OBSERVER.curve)
         self.actor = GossipActor(runtime, keys, HOST, 0, limits)
         self.clock = time.monotonic
-        self.sent: list[Message] = list(self.actor.begin(self.clock()))
+        self.sent: list[object] = list(self.actor.begin(self.clock()))
         self.handle(members(HOME, {OBSERVER: (), **endpoints_of}))
 
     @property
     def port(self) -> int:
         return self.actor.transport.port
 
-    def handle(self, message: Message) -> None:
+    def handle(self, message: object) -> None:
         self.sent += self.actor.handle(message, self.clock())
         self.sent += self.actor.settle(self.clock())
 
@@ -107,7 +106,7 @@ class Observer:
         return self.actor.transport.counters().get(name, 0)
 
     @property
-    def evidence(self) -> list[Message]:
+    def evidence(self) -> list[object]:
         return [message for message in self.sent if isinstance(message, (m.LinkRefused, m.LinkSilent))]
 
     def failures(self, reason: str) -> int:

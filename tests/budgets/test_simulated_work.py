@@ -7,7 +7,6 @@ import pytest
 
 from scenarios.simulated.simulation import Host, World
 from smeg.messages import DocumentsLearned, FactsChanged, InterfaceApplied, MembersChanged, Received, Request, Tick
-from smeg.util.core import Message
 from smeg.wire.payloads import PayloadKind
 from tests.budgets.judging import check
 from tests.helpers.variations import long_cases
@@ -48,7 +47,7 @@ def idle_hour(world: World, hosts: list[Host]) -> dict[str, dict[str, Counter[st
             counts[sender]["bytes"][kind] += volume - volumes[sender]
             volumes[sender] = volume
 
-    def count_timer(host: str, actor: str, message: Message) -> None:
+    def count_timer(host: str, actor: str, message: object) -> None:
         if host in counts and isinstance(message, Tick):
             counts[host]["timers"][actor.partition("@")[0]] += 1
 
@@ -62,7 +61,7 @@ def deliveries(world: World, hosts: list[Host], event: Callable[[], object]) -> 
     count, because they also come without an event. The smaller idle traffic, such as refreshes, does count."""
     names, counts = {host.name for host in hosts}, Counter()
 
-    def count(host: str, actor: str, message: Message) -> None:
+    def count(host: str, actor: str, message: object) -> None:
         kind = PayloadKind(message.payload[:1]).name if isinstance(message, Received) else type(message).__name__
         if host in names and kind not in ("Tick", "BEAT", "HeartbeatsReceived", "Readable"):
             counts[kind] += 1
@@ -115,7 +114,7 @@ def deliveries_for_joins(count: int, gap: float) -> dict[str, int]:
     world.run(1)
     counts = Counter()
 
-    def record(host: str, actor: str, message: Message) -> None:
+    def record(host: str, actor: str, message: object) -> None:
         if host in roles and isinstance(message, MembersChanged | InterfaceApplied | DocumentsLearned | FactsChanged):
             counts[roles[host]] += 1
 

@@ -19,7 +19,6 @@ from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.model.routes.advertised_routes import MAX_HOPS
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
-from smeg.util.core import Message
 
 ALL_PAIRS = 150
 """Addresses up to which every pair is checked."""
@@ -96,7 +95,7 @@ class Bridge(Host):
 
     world: BridgedWorld
 
-    def on_message(self, message: Message) -> None:
+    def on_message(self, message: object) -> None:
         super().on_message(message)
         match message:
             case m.InterfaceApplied():

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from actors.mesh.identity.duplicate_identity import RESUME_AFTER
+from actors.node.duplicate_detector import RESUME_AFTER
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import Secret
 from smeg.errors import LocalError

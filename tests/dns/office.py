@@ -16,7 +16,6 @@ from smeg.model.routes import shares
 from smeg.model.settings import split_dns_options
 from smeg.model.settings.dns_records import DnsRecord, SubnetHost
 from smeg.model.settings.name_merging import SETTING, RecordWrite, pack
-from smeg.util.core import Message
 from tests.dns.named_meshes import HOME, member
 from tests.helpers.builders import WALL, NodeStore, annex_of, grant, remove_of
 from tests.helpers.mesh_facts import facts_changed
@@ -36,7 +35,7 @@ def _members() -> Members:
     return Members.of({WEB.key: WEB, GATE.key: store.members[GATE.key]})
 
 
-def snapshots(*names: DnsRecord, accepted: tuple[str, ...] = ()) -> list[Message]:
+def snapshots(*names: DnsRecord, accepted: tuple[str, ...] = ()) -> list[object]:
     value = pack({each.key: RecordWrite(each.key, each, (HOME.admin.hash, 1), WALL) for each in names})
     details = split_dns_options.pack({(each.key, (HOME.admin.hash, 1)): each.forwarding for each in names})
     parts = [

@@ -21,7 +21,6 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.model.membership.members import Members, Ranks
-from smeg.util.core import Message
 from smeg.wire.payloads import PayloadKind, pack
 from tests.helpers.builders import MadeMesh, NodeStore, grant
 
@@ -105,7 +104,7 @@ class OneCore:
     ) -> None:
         self.core = Heartbeat(MESH.id, own, detection, Random(seed))
         self.now = 100.0
-        self.emitted: list[Message] = []
+        self.emitted: list[object] = []
         self.liveness: m.LivenessChanged | None = None
         self.catch_up: m.CatchUp | None = None
         """The question that the Gossip actor has not answered yet."""
@@ -113,7 +112,7 @@ class OneCore:
         self._take(self.core.begin(self.now))
         self.deliver(changed(known))
 
-    def _take(self, out: Iterable[Message]) -> None:
+    def _take(self, out: Iterable[object]) -> None:
         for message in out:
             self.emitted.append(message)
             if isinstance(message, m.LivenessChanged):
@@ -121,7 +120,7 @@ class OneCore:
             elif isinstance(message, m.CatchUp):
                 self.catch_up = message
 
-    def deliver(self, *messages: Message) -> None:
+    def deliver(self, *messages: object) -> None:
         """Deliver these messages together, as an actor does with everything in its inbox."""
         for message in messages:
             self._take(self.core.handle(message, self.now))
@@ -186,7 +185,7 @@ def received(sender: NodeKey, payload: bytes) -> m.Received:
     return m.Received(MESH.id, m.Channel.HEARTBEAT, sender, b"", payload)
 
 
-def sent(messages: Iterable[Message]) -> Iterator[tuple[NodeKey, bytes]]:
+def sent(messages: Iterable[object]) -> Iterator[tuple[NodeKey, bytes]]:
     for message in messages:
         if isinstance(message, m.SendMember):
             yield message.to, message.payload
@@ -244,7 +243,7 @@ class Bench:
         self._dialled: set[tuple[NodeKey, NodeKey]] = set()
         """Pairs of members of which the first has sent the second a message. A client can be reached only by members
         that it has contacted."""
-        self._events: list[tuple[float, int, NodeKey, Message]] = []
+        self._events: list[tuple[float, int, NodeKey, object]] = []
         self._numbers = count()
         self._armed: dict[NodeKey, float | None] = {}
         self._watched: dict[NodeKey, tuple[NodeKey, ...]] = {}
@@ -301,7 +300,7 @@ class Bench:
         """The process of this node stands still. Messages that arrive meanwhile wait."""
         self._asleep[key] = self.now + seconds
 
-    def deliver(self, key: NodeKey, message: Message) -> None:
+    def deliver(self, key: NodeKey, message: object) -> None:
         core = self.cores[key]
         self._take(key, core.handle(message, self.now))
         self._take(key, core.settle(self.now))
@@ -356,10 +355,10 @@ class Bench:
 
     # The network.
 
-    def _at(self, when: float, key: NodeKey, message: Message) -> None:
+    def _at(self, when: float, key: NodeKey, message: object) -> None:
         heappush(self._events, (when, next(self._numbers), key, message))
 
-    def _take(self, key: NodeKey, out: Iterable[Message]) -> None:
+    def _take(self, key: NodeKey, out: Iterable[object]) -> None:
         messages = list(out)
         for message in messages:
             if isinstance(message, m.LivenessChanged):

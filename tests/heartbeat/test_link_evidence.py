@@ -21,7 +21,6 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.model.membership.members import Members
 from smeg.paths.address_book import AddressBook
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, REFUSED, SILENT, members
@@ -48,7 +47,7 @@ def next_redial(made: MonitoredLinks) -> float | None:
     return schedule.deadline
 
 
-def outcomes(made: MonitoredLinks, *tried: tuple[Endpoint, Outcome]) -> list[Message]:
+def outcomes(made: MonitoredLinks, *tried: tuple[Endpoint, Outcome]) -> list[object]:
     return [message for endpoint, outcome in tried for message in made.attempt_failed(KEY, endpoint, outcome, 10.0)]
 
 

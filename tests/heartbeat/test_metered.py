@@ -11,7 +11,6 @@ from actors.heartbeat.probes import METERED_TIMEOUT
 from smeg.documents.keys import NodeKey
 from smeg.model.membership.members import Members
 from smeg.model.membership.role_reasons import METERED
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.wire.heartbeat import METERED_INTERVAL
 from tests.heartbeat.liveness_bench import Bench, members, sent
@@ -33,7 +32,7 @@ class Line(Bench):
         self.bytes: Counter[NodeKey] = Counter()
         super().__init__(known, FAST, seed=seed, loss=loss)
 
-    def _take(self, key: NodeKey, out: Iterable[Message]) -> None:
+    def _take(self, key: NodeKey, out: Iterable[object]) -> None:
         messages = list(out)
         for to, payload in sent(messages):
             self.bytes[key] += 60 + len(payload)

@@ -46,7 +46,6 @@ from smeg.model.process_usage import ProcessUsage
 from smeg.model.routes import advertisement_labels, exit_chains, lan_addresses, shares, withheld_offers
 from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.settings import enforced_rules
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.wire.payloads import PayloadKind, pack
 from tests.helpers.builders import secret
@@ -101,7 +100,7 @@ class _Host(Host):
         self.gossip = SimulatedGossip(self.runtime, keys, machine, kind)
         return self.gossip
 
-    def on_message(self, message: Message) -> None:
+    def on_message(self, message: object) -> None:
         super().on_message(message)
         self.zone.update(message)
 

@@ -16,7 +16,6 @@ from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import EPHEMERAL_LEASE_SECONDS, OwnRecord
 from smeg.documents.signing import document_hash
 from smeg.documents.tallies import INVITE_PREFIX_BYTES, uses_by_invite
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.wire.payloads import PayloadKind, chunks
 from tests.helpers.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, grant
@@ -49,7 +48,7 @@ class Peer:
     def wall(self) -> int:
         return self.fleet.wall + self.clock_error
 
-    def tell(self, message: Message) -> None:
+    def tell(self, message: object) -> None:
         out = [*self.core.handle(message, self.fleet.now), *self.core.settle(self.fleet.now)]
         self.fleet.queue.extend((self, each) for each in out)
 
@@ -84,7 +83,7 @@ class Fleet:
         self.now = 0.0
         self.mesh = MadeMesh("fleet")
         self.token = self.invite("jobs", uses)
-        self.queue: deque[tuple[Peer, Message]] = deque()
+        self.queue: deque[tuple[Peer, object]] = deque()
         self.sent_documents = 0
         """Payloads with documents that have passed between the peers."""
         self.living: dict[NodeKey, tuple[Node, Peer]] = {}

@@ -11,7 +11,6 @@ from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.signing import Document
-from smeg.util.core import Message
 from smeg.wire.payloads import PayloadKind
 from tests.helpers.builders import Node
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, spread
@@ -33,7 +32,7 @@ class Gossip:
         """The number of messages sent."""
         self._in_flight: deque[tuple[Node, Node, m.Channel, bytes]] = deque()
 
-    def deliver(self, node: Node, message: Message) -> None:
+    def deliver(self, node: Node, message: object) -> None:
         """Deliver a message to one node, and then all messages that follow from it."""
         self._take(node, message)
         while self._in_flight and self.sent < MOST:
@@ -52,7 +51,7 @@ class Gossip:
                 self.deliver(node, m.Tick())
             self.now += 1.0
 
-    def _take(self, node: Node, message: Message) -> None:
+    def _take(self, node: Node, message: object) -> None:
         made = self.cores[node]
         for sent in [*made.handle(message, self.now), *made.settle(self.now)]:
             match sent:

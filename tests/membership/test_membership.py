@@ -18,7 +18,6 @@ from smeg.documents.keys import possession_proof, x25519_public
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Document
 from smeg.model.timeouts import RUMOUR_WINDOW
-from smeg.util.core import Message
 from smeg.wire.payloads import PayloadKind, pack, unpack
 from tests.helpers.builders import VERIFIER, WALL, Node, grant
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, received, spread
@@ -242,7 +241,7 @@ def test_an_annex_that_is_refused_is_counted_and_not_passed_on() -> None:
 
 
 def test_an_alarm_about_two_documents_with_one_counter_is_over_when_no_other_comes() -> None:
-    def deliver_record(name: str, counter: int, now: float) -> list[Message]:
+    def deliver_record(name: str, counter: int, now: float) -> list[object]:
         return made.handle(
             received(TALKER, pack(PayloadKind.DOCUMENTS, [TALKER.record(counter, OwnRecord(name)).raw])), now
         )

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from ipaddress import IPv4Interface
 from typing import Any
 
+from actors.control.mailbox import Inbox
 from actors.node.environment import ActorEnvironment
 from scenarios.simulated.fakes import MemoryDisk, NullDevice
 from scenarios.simulated.network import Network
@@ -16,7 +17,6 @@ from smeg.documents.keys import NodeKey, new_secret, node_key
 from smeg.model.addressing import ipv4
 from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 
 
@@ -37,7 +37,7 @@ class WatchedHost(Host):
             return environment
         return replace(environment, document_store=lambda mesh: DocumentStore(mesh, self.world.verifier))
 
-    def on_message(self, message: Message) -> None:
+    def on_message(self, message: Inbox) -> None:
         super().on_message(message)
         if isinstance(message, m.RoutesChanged) and message.address and [message.address] != self.addresses[-1:]:
             self.addresses.append(message.address)

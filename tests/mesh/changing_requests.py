@@ -10,7 +10,6 @@ from typing import Any, NamedTuple
 
 from scenarios.simulated.simulation import Host
 from smeg import messages as m
-from smeg.util.core import Message
 from tests.mesh.admins_world import MESH, AdminsWorld, Member
 
 SETTLING_SECONDS = 2.0
@@ -85,7 +84,7 @@ Answer = bool | str
 
 
 class _Daemon(Member):
-    def on_message(self, message: Message) -> None:
+    def on_message(self, message: object) -> None:
         """As in the Control actor, the first answer counts. Node sends further answers when a mesh stops."""
         if not (isinstance(message, m.Reply) and message.request_id in self.replies):
             super().on_message(message)

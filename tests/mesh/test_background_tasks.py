@@ -8,7 +8,6 @@ from actors.mesh.admin.member_confirmation import MemberConfirmer
 from actors.mesh.background_tasks import RETRY_AFTER_SECONDS, BackgroundTasks
 from actors.mesh.publisher import Publisher
 from smeg.errors import LocalError
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 from tests.mesh.worlds import codes, quick_mesh, started_world
 
@@ -18,7 +17,7 @@ def test_an_error_is_a_problem_until_the_work_succeeds(worker: type, monkeypatch
     failures: list[float] = []
     act = worker.act
 
-    def failing_twice(self: object, schedule: Schedule) -> list[Message]:
+    def failing_twice(self: object, schedule: Schedule) -> list[object]:
         if len(failures) == 2:
             return act(self, schedule)
         failures.append(schedule.now)

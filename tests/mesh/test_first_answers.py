@@ -7,7 +7,6 @@ from actors.runtime.address import ActorKind
 from actors.runtime.wiring import LISTENERS
 from scenarios.simulated.simulation import Host
 from smeg import messages as m
-from smeg.util.core import Message
 from tests.mesh.worlds import started_world
 
 
@@ -15,7 +14,7 @@ def members_at_answer(host: Host, monkeypatch: pytest.MonkeyPatch, command: str,
     """The names that `members` would show at the moment of the answer."""
     seen, on_message = [], host.on_message
 
-    def note(message: Message) -> None:
+    def note(message: object) -> None:
         on_message(message)
         if isinstance(message, m.Reply):
             seen.append(sorted(host.members("demo")))

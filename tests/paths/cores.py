@@ -9,7 +9,6 @@ from random import Random
 from actors.paths.core import Paths
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
-from smeg.util.core import Message
 from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore
 
 MESH = MadeMesh("home")
@@ -38,7 +37,7 @@ class Cores:
         self.cores: dict[NodeKey, Paths] = {}
         self.reports: dict[NodeKey, m.PathsChanged] = {}
         self._seed = seed
-        self._agenda: list[tuple[float, int, NodeKey, Message]] = []
+        self._agenda: list[tuple[float, int, NodeKey, object]] = []
         for key in self.nodes:
             self.start(key)
         self.send_all(m.MembersChanged(MESH.id, store.members))
@@ -56,20 +55,20 @@ class Cores:
         self.dead = frozenset(keys)
         self.send_all(m.LivenessChanged(MESH.id, None, self.dead))
 
-    def send_all(self, message: Message) -> None:
+    def send_all(self, message: object) -> None:
         for key in self.nodes:
             self.send(key, message)
 
-    def send(self, key: NodeKey, message: Message) -> None:
+    def send(self, key: NodeKey, message: object) -> None:
         if key not in self.dead:
             core = self.cores[key]
             for out in [*core.handle(message, self.now), *core.settle(self.now)]:
                 self.emitted(key, out)
 
-    def send_later(self, seconds: float, key: NodeKey, message: Message) -> None:
+    def send_later(self, seconds: float, key: NodeKey, message: object) -> None:
         heapq.heappush(self._agenda, (self.now + seconds, next(self._order), key, message))
 
-    def emitted(self, key: NodeKey, message: Message) -> None:
+    def emitted(self, key: NodeKey, message: object) -> None:
         match message:
             case m.SendMember(mesh, channel, to, payload):
                 self.messages += 1

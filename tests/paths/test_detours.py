@@ -14,7 +14,6 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.model.tunnels.interface import PeerStats
-from smeg.util.core import Message
 from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, store_of
 
 Pair = frozenset[NodeKey]
@@ -37,7 +36,7 @@ class Peers(Cores):
             lost = {other: m.Silence(self.now, ()) for pair in pairs if key in pair for other in pair - {key}}
             self.send(key, m.TunnelsPolled(MESH.id, lost, direct_works=frozenset(KEYS) - lost.keys()))
 
-    def emitted(self, key: NodeKey, message: Message) -> None:
+    def emitted(self, key: NodeKey, message: object) -> None:
         super().emitted(key, message)
         if isinstance(message, m.PathsChanged) and message.relays:
             self.relaying.add(key)

@@ -9,7 +9,6 @@ from smeg.documents.endpoints import Endpoint, on_local_networks
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.model.tunnels.interface import PeerStats
-from smeg.util.core import Message
 from tests.helpers.builders import NodeStore, grant
 from tests.paths import cores
 from tests.paths.cores import MESH, Cores
@@ -58,7 +57,7 @@ class Mesh(Cores):
             self.emitted(key, message)
         self.start(key)
 
-    def emitted(self, key: NodeKey, message: Message) -> None:
+    def emitted(self, key: NodeKey, message: object) -> None:
         super().emitted(key, message)
         if isinstance(message, m.PeerStatsNeeded):
             self.send_later(0.2, key, POLL)

@@ -6,7 +6,6 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.paths.relays import Relays
-from smeg.util.core import Message
 from tests.helpers.builders import NodeStore, grant
 from tests.paths.cores import KEYS, MESH, NODES, Cores, store_of
 
@@ -24,7 +23,7 @@ class Mesh(Cores):
         self._restarted: list[bytes] = []
         super().__init__([*NODES, CLIENT], store, seed=0)
 
-    def emitted(self, key: NodeKey, message: Message) -> None:
+    def emitted(self, key: NodeKey, message: object) -> None:
         super().emitted(key, message)
         if isinstance(message, m.RestartTunnel) and key == self._listener:
             self._restarted.append(message.wireguard)

@@ -16,7 +16,6 @@ from smeg.documents.keys import NodeKey, possession_proof, x25519_public
 from smeg.errors import RemoteError
 from smeg.messages import Channel
 from smeg.paths.address_book import AddressBook
-from smeg.util.core import Message
 from smeg.wire.payloads import MAX_ITEMS, MAX_PAYLOAD, PayloadKind, chunks, expect, pack, unpack
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, Node
 from tests.membership.universe import universe
@@ -116,7 +115,7 @@ class Line:
             self.sent(key, membership.handle(m.LivenessChanged(node.mesh, None, absent), 0.0))
             self.sent(key, membership.settle(0.0))
 
-    def sent(self, source: NodeKey, out: Iterable[Message]) -> None:
+    def sent(self, source: NodeKey, out: Iterable[object]) -> None:
         for message in out:
             if isinstance(message, m.MembersChanged):
                 self.boards[source].members_changed(message)

@@ -12,7 +12,6 @@ from threading import Thread
 from msgspec import Struct, field
 
 from actors.dns.resolver_checks import RANDOM_BYTES, ResolverChecks, dns_failure, hosts_file_failure
-from actors.runtime.base import Actor
 from smeg import messages as m
 from smeg.dns.dns_messages import query_name
 from smeg.dns.zone_meshes import CHECK_LABEL_PREFIX, dotted
@@ -44,9 +43,9 @@ class _Lookup(Struct):
 
 
 class NameCheck:
-    def __init__(self, actor: Actor, is_ready: Callable[[], bool] = lambda: True) -> None:
-        """`actor` gets `HostnameResolved` when a lookup has ended. No lookup starts unless `is_ready`."""
-        self._address = actor.address
+    def __init__(self, post: Callable[[m.HostnameResolved], None], is_ready: Callable[[], bool] = lambda: True) -> None:
+        """`post` gets `HostnameResolved` when a lookup has ended. No lookup starts unless `is_ready`."""
+        self._post = post
         self._is_ready = is_ready
         self._checks = ResolverChecks()
         self._probes: Mapping[str, Probe] = {}
@@ -116,7 +115,7 @@ class NameCheck:
 
         def look_up() -> None:
             lookup.answer.put(addresses_of(name))
-            self._address.tell(m.HostnameResolved())
+            self._post(m.HostnameResolved())
 
         Thread(target=look_up, name="name check", daemon=True).start()
 

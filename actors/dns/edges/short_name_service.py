@@ -9,7 +9,7 @@ from pathlib import Path
 
 from actors.dns.edges.short_names import LabelLookups, find_tailscale
 from actors.dns.short_names import Assignment, MemberName, ShortNameOwners, Tailscale
-from actors.runtime.base import Actor
+from actors.runtime.address import ActorKind
 from smeg import messages as m
 from smeg.dns.zone import Zone
 from smeg.edges.disk.short_names_file import load_bindings, write_bindings
@@ -19,21 +19,22 @@ from smeg.errors import LocalError, Problem
 class ShortNameManager:
     def __init__(
         self,
-        actor: Actor,
+        source: ActorKind,
+        post: Callable[[m.HostnameResolved], None],
         zone: Zone,
         path: Path,
         overrules_resolver: bool,
         is_metered: bool,
         serves_dns: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`actor` gets `HostnameResolved` when a lookup finishes. `path` stores the bindings. `overrules_resolver`:
+        """`post` gets `HostnameResolved` when a lookup finishes. `path` stores the bindings. `overrules_resolver`:
         whether a short name takes precedence over the resolver's answer, as in `/etc/hosts`. `serves_dns`: whether
         other machines may get the short names from this host."""
-        self._source = actor.kind.value
+        self._source = source.value
         self._zone = zone
         self._path = path
         self._serves_dns = serves_dns
-        self._lookups = LabelLookups(lambda: actor.address.tell(m.HostnameResolved()), is_metered=is_metered)
+        self._lookups = LabelLookups(lambda: post(m.HostnameResolved()), is_metered=is_metered)
         self._overrules_resolver = overrules_resolver
         self._saved_bindings, self._damage = load_bindings(path)
         self._owners = ShortNameOwners(self._saved_bindings, overrules_resolver)

@@ -1,6 +1,6 @@
 """Carries messages between nodes: gossip over ZeroMQ with CURVE encryption, and heartbeats over UDP.
 
-1. `outbox.py` queues a message, and has `transport.py` dial the member's endpoints (`dialler.py`).
+1. `dispatcher.py` queues a message, and has `transport.py` dial the member's endpoints (`dialler.py`).
 2. At the other end, `listener.py` accepts the TCP connection, and `server.py` answers the handshake. That proves the
    caller's key, and `access_policy.py` decides whether the key may connect.
 3. `sender.py` sends the message. Without a connection after 5 s it is dropped, and anti-entropy repairs the loss.

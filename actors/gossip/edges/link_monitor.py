@@ -8,8 +8,9 @@ from contextlib import suppress
 from random import Random
 
 from actors.gossip.edges.base_transport import BaseTransport
+from actors.gossip.edges.dispatcher import Dispatcher
 from actors.gossip.edges.events import ConnectFailed, Reason
-from actors.gossip.edges.outbox import Outbox
+from actors.gossip.mailbox import Outbox
 from actors.gossip.member_rtts import MemberRtts
 from actors.gossip.monitored_links import MonitoredLinks, Outcome
 from smeg import messages as m
@@ -17,7 +18,6 @@ from smeg.documents.endpoints import Endpoint
 from smeg.errors import RemoteError
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.paths.address_book import AddressBook
-from smeg.util.core import Message
 from smeg.util.schedule import Schedule
 
 MEASURE_EVERY = 1.0
@@ -62,14 +62,14 @@ class LinkMonitor:
                 curves.append(self._address_book.target_of_member(liveness.mesh, member).curve)
         return curves
 
-    def redial(self, outbox: Outbox, schedule: Schedule) -> None:
+    def redial(self, dispatcher: Dispatcher, schedule: Schedule) -> None:
         """Dial the monitored members whose retry is due. `first` is the endpoint to try before the others."""
         for due in self.monitored.take_due(schedule):
-            if outbox.transport.reaches(due.curve):
+            if dispatcher.transport.reaches(due.curve):
                 self.monitored.reached(due.curve)
                 continue
-            endpoints = outbox.resolve(due.endpoints, schedule.now)
-            dialled = outbox.transport.redial(due.curve, endpoints, due.first, schedule.now)
+            endpoints = dispatcher.resolve(due.endpoints, schedule.now)
+            dialled = dispatcher.transport.redial(due.curve, endpoints, due.first, schedule.now)
             self.monitored.set_dialled_endpoints(due.curve, dialled)
 
     def note_traffic(self) -> None:
@@ -83,15 +83,15 @@ class LinkMonitor:
             for curve, rtt in transport.rtts().items():
                 self.rtts.record(curve, rtt)
 
-    def accepted(self, curve: bytes, rtt: RoundTrip) -> list[Message]:
+    def accepted(self, curve: bytes, rtt: RoundTrip) -> list[Outbox]:
         """Report a TCP connection to the meshes that this node is joining through it."""
         self.rtts.record(curve, rtt)
         joined = {mesh for mesh, _ in self._address_book.members_with(curve)}
         return [m.LinkAccepted(mesh, curve, rtt) for mesh in self._address_book.meshes_of(curve) if mesh not in joined]
 
-    def connected(self, curve: bytes, endpoint: Endpoint) -> list[Message]:
+    def connected(self, curve: bytes, endpoint: Endpoint) -> list[Outbox]:
         """Report the connection, and the host that has answered. WireGuard tries that host first."""
-        out: list[Message] = [*self.monitored.connected(curve, endpoint)]
+        out: list[Outbox] = [*self.monitored.connected(curve, endpoint)]
         for mesh in self._address_book.meshes_of(curve):
             before = self._reached_hosts.get(mesh, frozenset())
             if endpoint.host not in before and len(before) < MAX_REACHED_HOSTS_PER_MESH:
@@ -99,14 +99,14 @@ class LinkMonitor:
                 out.append(m.HostsReached(mesh, self._reached_hosts[mesh]))
         return out
 
-    def connect_failed(self, event: ConnectFailed, transport: BaseTransport, now: float) -> list[Message]:
+    def connect_failed(self, event: ConnectFailed, transport: BaseTransport, now: float) -> list[Outbox]:
         """Report a failed attempt to every mesh for which the key was dialled, and to the failure detector."""
         curve = event.curve
         endpoint = event.endpoint
         reason = event.reason
         is_silent = reason is Reason.UNREACHABLE
         is_timeout = reason in _HANDSHAKE_TIMEOUTS
-        failures: list[Message] = [
+        failures: list[Outbox] = [
             m.LinkFailed(mesh, curve, endpoint, str(reason), silent=is_silent, handshake_timed_out=is_timeout)
             for mesh in self._address_book.meshes_of(curve)
         ]

@@ -5,12 +5,12 @@ from ipaddress import IPv6Network, ip_address
 from random import Random
 
 from actors.gossip.address_discovery import AddressDiscovery
-from actors.gossip.edges.outbox import Outbox
+from actors.gossip.edges.dispatcher import Dispatcher
 from actors.gossip.edges.system import GossipIo
+from actors.gossip.mailbox import Outbox
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.paths.address_book import AddressBook
-from smeg.util.core import Message
 
 REFRESH_INTERVAL_SECONDS = 30.0
 DEBOUNCE_SECONDS = 0.1
@@ -74,12 +74,12 @@ class OwnAddresses:
         subnet = IPv6Network((source, _IPV6_SUBNET_BITS), strict=False)
         return {source, *(each for each in self._networks.own if ip_address(each) in subnet)}
 
-    def take_underlay_change(self) -> list[Message]:
+    def take_underlay_change(self) -> list[Outbox]:
         """Call this after `refresh`. Without a default route no relay would help, so the paths wait for one."""
         is_reported, self._is_change_reported = self._is_change_reported, False
         return [m.UnderlayChanged()] if is_reported and self.sources else []
 
-    def take_changes(self) -> Iterable[Message]:
+    def take_changes(self) -> Iterable[Outbox]:
         """The addresses at which this host seems reachable, if they have changed since the last call."""
         member_keys = self._address_book.curves  # The members' CurveZMQ public keys.
         found = m.AddressesFound(self.local, seen=self.discovery.adopt_majority(member_keys, self.local))
@@ -88,16 +88,16 @@ class OwnAddresses:
         self._reported = found
         return [found]
 
-    def confirm_public_address(self, outbox: Outbox, now: float) -> None:
+    def confirm_public_address(self, dispatcher: Dispatcher, now: float) -> None:
         """On a peer: dial one more peer if the connected ones disagree about this host's public address."""
         book = self._address_book
         member_keys = self._address_book.curves
         is_peer = book.is_client(self._own) is False  # None means that the role is not known yet.
         if not is_peer or not self.discovery.try_extra_dial(member_keys, self.local):
             return
-        if others := set(book.peers(but=self._own)).difference(outbox.transport.dialled()):
+        if others := set(book.peers(but=self._own)).difference(dispatcher.transport.dialled()):
             public_key = self._random.choice(sorted(others))
-            outbox.dial(public_key, book.endpoints_of(public_key), now)
+            dispatcher.dial(public_key, book.endpoints_of(public_key), now)
 
     def close(self) -> None:
         self._monitor.close()

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator
 
 from msgspec import Struct, field
 
+from actors.gossip.edges.dispatcher import Dispatcher
 from actors.gossip.edges.events import ConnectFailed, Reason
-from actors.gossip.edges.outbox import Outbox
 from actors.gossip.edges.targets import canonical_endpoint
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint, is_private
@@ -125,28 +125,28 @@ class PeerSearch:
             return DialResult.OTHER_NETWORK
         return DialResult.NO_ANSWER
 
-    def act(self, outbox: Outbox, schedule: Schedule) -> list[m.PeersDialled]:
+    def act(self, dispatcher: Dispatcher, schedule: Schedule) -> list[m.PeersDialled]:
         """Start the rounds that are due, and report the latest results in each mesh where this node is isolated."""
         out = []
         for mesh, search in self._search_by_mesh.items():
             if schedule.is_due(search.round_at):
                 search.round_at = schedule.now + DIAL_EVERY
                 search.peer_by_curve = {
-                    member.certified.curve: self._dial(mesh, member, search, outbox, schedule.now)
+                    member.certified.curve: self._dial(mesh, member, search, dispatcher, schedule.now)
                     for member in self._address_book.best_peers(mesh, self._own, MAX_PEERS)
                 }
             results = tuple(each for peer in search.peer_by_curve.values() for each in peer.report())
             out.append(m.PeersDialled(mesh, results))
         return out
 
-    def _dial(self, mesh: str, member: Member, search: _Search, outbox: Outbox, now: float) -> _Peer:
+    def _dial(self, mesh: str, member: Member, search: _Search, dispatcher: Dispatcher, now: float) -> _Peer:
         """Redial one peer. Returns its new state, with the earlier results for the endpoints that it still has."""
         target = self._address_book.target_of_member(mesh, member.key)
-        transport = outbox.transport
+        transport = dispatcher.transport
         before = search.peer_by_curve.get(target.curve) or _Peer(member.key)
 
         # Take the addresses that the host names have now, and have the names looked up again.
-        peer = _Peer(member.key, _published_by_resolved(target.endpoints, outbox, now))
+        peer = _Peer(member.key, _published_by_resolved(target.endpoints, dispatcher, now))
         unresolved = dict.fromkeys(self._resolver.unresolved(target.endpoints), DialResult.NAME_NOT_FOUND)
         self._resolver.resolve_again(target.endpoints, now)
 
@@ -162,15 +162,17 @@ class PeerSearch:
         peer.previous = tuple(each for each in before.report() if each.result is not DialResult.SILENT)
 
         # With no endpoint to try `first`, the transport goes on to the peer's next one.
-        transport.redial(target.curve, outbox.resolve(target.endpoints, now), first=None, now=now)
+        transport.redial(target.curve, dispatcher.resolve(target.endpoints, now), first=None, now=now)
         return peer
 
 
-def _published_by_resolved(endpoints: tuple[Endpoint, ...], outbox: Outbox, now: float) -> dict[Endpoint, Endpoint]:
+def _published_by_resolved(
+    endpoints: tuple[Endpoint, ...], dispatcher: Dispatcher, now: float
+) -> dict[Endpoint, Endpoint]:
     """Map resolved endpoints to those in the peer's record. An endpoint that does not resolve maps to itself."""
     found: dict[Endpoint, Endpoint] = {}
     for published in endpoints:
-        canonical = [canonical_endpoint(each) for each in outbox.resolve((published,), now)]
+        canonical = [canonical_endpoint(each) for each in dispatcher.resolve((published,), now)]
         resolved = [each for each in canonical if each is not None]
         found |= dict.fromkeys(resolved or [published], published)
     return found

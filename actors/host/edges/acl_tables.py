@@ -1,9 +1,9 @@
 """Loads each mesh's access rules (ACL), which the ACL actor has compiled (`FilterWanted`), and reports the result."""
 
 from actors.host.edges.tables import Tables, fallback_filtering
+from actors.host.mailbox import Outbox
 from smeg import messages as m
 from smeg.model.settings.enforced_rules import FallbackPolicy
-from smeg.util.core import Message
 
 
 class AclTables:
@@ -24,12 +24,12 @@ class AclTables:
         """Whether any ACL has a copy with `flags owner`, which other processes cannot flush."""
         return any(each.filter is not None and each.filter.has_owned_copy for each in self.wanted.values())
 
-    def load(self, check_all: bool) -> list[Message]:
+    def load(self, check_all: bool) -> list[Outbox]:
         """Load the tables that have changed. `check_all`: also restore the others if the kernel's differ.
 
         After a failure, `FilterLoaded` has the error and the `fallback` that is in effect instead. The ACL actor
         then decides which tunnels are allowed."""
-        out: list[Message] = []
+        out: list[Outbox] = []
         meshes = self.wanted.keys() if check_all else self._changed_meshes
         for wanted in [self.wanted[mesh] for mesh in meshes if mesh in self.wanted]:
             error = self._tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)

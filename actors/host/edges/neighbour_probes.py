@@ -82,7 +82,7 @@ class NeighbourProbes:
     def forwarded(self, family: int) -> list[Address]:
         with self._reporting("read the forwarded destinations from nftables"):
             return sorted(_set_elements(FORWARDED_SETS[family]), key=int)
-        return []
+        return []  # type: ignore[unreachable]  # `_reporting` swallows errors.
 
     def next_hop(self, address: Address) -> Neighbour | None:
         with self._reporting("look up a route"):
@@ -100,7 +100,7 @@ class NeighbourProbes:
                 self._solicit(neighbour, own)
                 return True
             return self._request_by_arp(neighbour, own)
-        return False
+        return False  # type: ignore[unreachable]
 
     def take_answers(self) -> set[Neighbour]:
         answers = set()

@@ -7,11 +7,11 @@ from actors.userspace.edges.connections import Connections, Report
 from actors.userspace.edges.inbound import Inbound
 from actors.userspace.edges.outbound import Outbound
 from actors.userspace.join_grace import JoinGrace
+from actors.userspace.mailbox import Inbox
 from actors.userspace.userspace_routes import UserspaceRoutes
 from smeg.edges.netstack.helper import Helper
 from smeg.edges.netstack.proxy_requests import ProxyRequest
 from smeg.edges.underlay.http_proxy import HttpProxy
-from smeg.util.core import Message
 
 
 class Gateway:
@@ -32,7 +32,7 @@ class Gateway:
         self._inbound = Inbound(self._connections, published, self.report)
         self._outbound = Outbound(self._connections, self._grace, proxy)
 
-    def update(self, message: Message) -> None:
+    def update(self, message: Inbox) -> None:
         with self._connections.lock:
             self.routes.update(message)
             self._grace.update(message)

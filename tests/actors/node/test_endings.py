@@ -17,7 +17,6 @@ from smeg import messages as m
 from smeg.edges.system.delayed_cleanup import MAX_SHUTDOWN_SECONDS
 from smeg.errors import LocalError, Problem
 from smeg.model.membership.startup import Keys
-from smeg.util.core import Message
 from tests.actors.failing import (
     HB,
     actor_of,
@@ -255,7 +254,7 @@ def test_an_end_at_any_moment_of_the_start_leaves_nothing(meshes: tuple[str, ...
 class Unreachable(Console):
     """The Control actor of a daemon whose control socket belongs to another daemon."""
 
-    def begin(self, now: float) -> Iterable[Message]:
+    def begin(self, now: float) -> Iterable[object]:
         raise LocalError("already-running", "a daemon already uses this folder", "stop it first")
 
 

@@ -22,7 +22,6 @@ from smeg.errors import LocalError, Problem
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.util.backoff import RESET_AFTER
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 from tests.actors.failing import (
@@ -413,7 +412,7 @@ class ConfirmingHost(Actor):
     kind = ActorKind.HOST
     ipv4_for_all = False
 
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
+    def handle(self, message: object, now: float) -> Iterable[object]:
         if isinstance(message, m.HostConfigured):
             self.ipv4_for_all = message.settings.shared.ipv4_for_all
         return [m.Reply(message.request_id, {"on": self.ipv4_for_all})] if isinstance(message, m.Request) else []

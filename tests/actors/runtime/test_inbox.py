@@ -11,7 +11,6 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.membership.members import Members
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from tests.actors.gossip_samples import CLIENTS, EVICTION, HEARTBEAT, MEMBERSHIP, MESH, RUMOUR, beat
 from tests.helpers.mesh_facts import facts_changed
@@ -20,7 +19,7 @@ SEEDS = range(100)
 NOBODY = Members()
 
 
-def drawn(random: Random, number: int) -> Message:
+def drawn(random: Random, number: int) -> object:
     """A message that differs from all with another number."""
     mesh, text = random.choice("ab"), str(number)
     return random.choice(
@@ -35,7 +34,7 @@ def drawn(random: Random, number: int) -> Message:
     )
 
 
-def played(seed: int) -> tuple[list[Message], list[Message]]:
+def played(seed: int) -> tuple[list[object], list[object]]:
     """The messages that were sent to an actor that lags behind, and those that it got."""
     random, inbox = Random(seed), WaitingMessages()
     sent, got, speed = [drawn(random, number) for number in range(200)], [], random.random()
@@ -47,17 +46,17 @@ def played(seed: int) -> tuple[list[Message], list[Message]]:
     return sent, got + drained(inbox)
 
 
-def drained(inbox: WaitingMessages) -> list[Message]:
+def drained(inbox: WaitingMessages) -> list[object]:
     return [inbox.take() for _ in range(len(inbox))]
 
 
-def without_gone(messages: list[Message]) -> list[Message]:
+def without_gone(messages: list[object]) -> list[object]:
     return [replace(each, gone=()) if hasattr(each, "gone") else each for each in messages]
 
 
-def knowledge(messages: list[Message]) -> list[tuple[Message, dict[StateKey, Message], set[object]]]:
+def knowledge(messages: list[object]) -> list[tuple[object, dict[StateKey, object], set[object]]]:
     """For each message that is no state, and for the end: the newest states then, and all who were said to be gone."""
-    states: dict[StateKey, Message] = {}
+    states: dict[StateKey, object] = {}
     gone: set[object] = set()
     found = []
     for message in (*messages, m.Stop()):
@@ -88,7 +87,7 @@ def test_each_other_message_finds_the_actor_knowing_what_it_would_have_known_fro
 
 
 @pytest.mark.parametrize("between", [m.Reply(1), m.MeshStopped("a")])
-def test_a_state_stays_if_another_message_follows_it(between: Message) -> None:
+def test_a_state_stays_if_another_message_follows_it(between: object) -> None:
     inbox, sent = WaitingMessages(), [m.MeshStarted("a", "old", "", ""), between, m.MeshStarted("a", "new", "", "")]
     for message in sent:
         inbox.put(message)

@@ -13,7 +13,6 @@ from actors.runtime.logs import JsonLines
 from actors.runtime.threads import ActorThread, ThreadedRuntime
 from actors.runtime.wiring import ActorRegistry
 from smeg import messages as m
-from smeg.util.core import Message
 from tests.actors.thread_probe import TIMEOUT, Probe
 
 
@@ -64,7 +63,7 @@ def hold(actor: Running) -> threading.Event:
     return go_on
 
 
-def reports(supervisor: Running) -> list[Message]:
+def reports(supervisor: Running) -> list[object]:
     """Everything that the supervisor has been told so far."""
     assert supervisor.ref.stop(timeout=TIMEOUT)
     return supervisor.got
@@ -170,7 +169,7 @@ def test_an_actor_that_fails_to_close_is_logged_once_and_still_reports_its_end(
 
 @pytest.mark.parametrize(("hook", "last"), [("on_stop", m.Stop()), ("on_failure", m.HostnameResolved())])
 def test_an_exception_in_a_last_hook_is_logged(
-    actor: Running, caplog: pytest.LogCaptureFixture, hook: str, last: Message
+    actor: Running, caplog: pytest.LogCaptureFixture, hook: str, last: object
 ) -> None:
     actor.does = raising(ValueError())
     vars(actor)[hook] = raising(KeyError())
@@ -181,7 +180,7 @@ def test_an_exception_in_a_last_hook_is_logged(
 
 
 @pytest.mark.parametrize("last", [m.Stop(), m.HostnameResolved()], ids=["stops", "failures"])
-def test_restarts_leave_nothing_in_the_registry_of_pykka_and_no_descriptors(last: Message) -> None:
+def test_restarts_leave_nothing_in_the_registry_of_pykka_and_no_descriptors(last: object) -> None:
     refs, descriptors = set(pykka.ActorRegistry.get_all()), os.listdir("/proc/self/fd")
     for _ in range(20):
         actor = Running()

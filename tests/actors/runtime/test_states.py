@@ -10,7 +10,6 @@ from actors.runtime.wiring import MESH_ACTORS, ActorRegistry
 from smeg import messages as m
 from smeg.errors import Problem
 from smeg.model.membership.members import Members
-from smeg.util.core import Message
 from tests.actors.failing import actor_of, codes, fail, is_working, two_meshes
 from tests.actors.virtual_probe import Probe, started
 from tests.helpers.mesh_facts import facts_changed
@@ -19,7 +18,7 @@ from tests.helpers.variations import long_cases
 BROKEN = Problem("broken", "it is broken")
 
 
-def repeater() -> tuple[Probe, Callable[..., list[Message]]]:
+def repeater() -> tuple[Probe, Callable[..., list[object]]]:
     """An actor that emits every message that it gets, and a function that returns what Control gets of these."""
     runtime = VirtualRuntime(1)
     host = runtime.host("a")
@@ -28,7 +27,7 @@ def repeater() -> tuple[Probe, Callable[..., list[Message]]]:
     address.tell(ActorRegistry(2, {(ActorKind.CONTROL, ""): control_address}))
     runtime.run(0.0)
 
-    def passed_on(*messages: Message) -> list[Message]:
+    def passed_on(*messages: object) -> list[object]:
         control.got.clear()
         for message in messages:
             address.tell(message)

@@ -14,7 +14,6 @@ from actors.runtime.threads import ThreadedRuntime
 from actors.runtime.wiring import ActorRegistry
 from smeg import messages as m
 from smeg.errors import LocalError
-from smeg.util.core import Message
 from tests.actors.thread_probe import TIMEOUT, Probe
 
 Start = Callable[..., tuple[Probe, Address]]
@@ -51,10 +50,10 @@ def _start(pipe: tuple[int, int]) -> Iterator[Start]:
         assert probe.closed.wait(TIMEOUT)
 
 
-def watching(probe: Probe, descriptor: int) -> Callable[[Message, float], Iterable[Message]]:
+def watching(probe: Probe, descriptor: int) -> Callable[[object, float], Iterable[object]]:
     """Returns a handler that watches the descriptor from the first message on, and reads one byte whenever it can."""
 
-    def does(message: Message, now: float) -> Iterable[Message]:
+    def does(message: object, now: float) -> Iterable[object]:
         if isinstance(message, m.Readable):
             os.read(descriptor, 1)
         elif not probe.got:
@@ -72,7 +71,7 @@ def test_a_timer_fires_at_about_its_time_and_once(start: Start) -> None:
     probe, address = start()
     fired: list[float] = []
 
-    def does(message: Message, now: float) -> Iterable[Message]:
+    def does(message: object, now: float) -> Iterable[object]:
         probe.deadline = now + 0.15 if isinstance(message, m.HostnameResolved) else None
         if isinstance(message, m.Tick):
             fired.append(now)
@@ -92,7 +91,7 @@ def test_messages_do_not_keep_a_timer_from_firing(start: Start) -> None:
     probe, address = start()
     end = threading.Event()
 
-    def does(message: Message, now: float) -> Iterable[Message]:
+    def does(message: object, now: float) -> Iterable[object]:
         if probe.count(m.HostnameResolved) == 10:
             probe.deadline = now + 0.1
         if isinstance(message, m.Tick):
@@ -163,7 +162,7 @@ def test_a_watched_descriptor_becomes_readable_beside_messages_and_timers(start:
     reads, writes = pipe
     read: list[bytes] = []
 
-    def does(message: Message, now: float) -> Iterable[Message]:
+    def does(message: object, now: float) -> Iterable[object]:
         if isinstance(message, m.ForgetMesh):
             probe.address.watch((reads,))
             probe.deadline = now + 0.05
@@ -198,7 +197,7 @@ def test_a_descriptor_that_is_always_readable_does_not_starve_the_messages(start
     probe, address = start()
     os.write(pipe[1], b"nobody reads this")
 
-    def does(message: Message, now: float) -> Iterable[Message]:
+    def does(message: object, now: float) -> Iterable[object]:
         if isinstance(message, m.ForgetMesh):
             probe.address.watch((pipe[0],))
         return []
@@ -216,7 +215,7 @@ def test_a_descriptor_that_was_closed_and_opened_again_is_watched_again(start: S
     probe, address = start()
     pipes = [os.pipe2(os.O_NONBLOCK)]
 
-    def replace(message: Message, now: float) -> Iterable[Message]:
+    def replace(message: object, now: float) -> Iterable[object]:
         if isinstance(message, m.Readable):
             try:
                 os.read(pipes[-1][0], 1)
@@ -264,7 +263,7 @@ def test_a_full_inbox_drops_counts_and_still_accepts_states_and_a_stop(start: St
     probe, address = start()
     hold, held = threading.Event(), threading.Event()
 
-    def does(message: Message, now: float) -> Iterable[Message]:
+    def does(message: object, now: float) -> Iterable[object]:
         held.set()
         assert hold.wait(TIMEOUT)
         return []
@@ -291,7 +290,7 @@ def test_a_failing_actor_is_closed_logged_and_reported_to_its_supervisor(
     above, supervisor = start()
     probe, address = start(supervisor=supervisor, actor_id=7)
 
-    def fail(message: Message, now: float) -> Iterable[Message]:
+    def fail(message: object, now: float) -> Iterable[object]:
         raise LocalError("broken", "it broke", "mend it")
 
     probe.does = fail

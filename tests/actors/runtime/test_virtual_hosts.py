@@ -7,14 +7,13 @@ import pytest
 from actors.runtime.address import Address
 from actors.runtime.virtual import VirtualHost, VirtualRuntime
 from smeg import messages as m
-from smeg.util.core import Message
 from tests.actors.virtual_probe import Probe, started
 
 
-def ticking(probe: Probe, every: float) -> Callable[[Message, float], Iterable[Message]]:
+def ticking(probe: Probe, every: float) -> Callable[[object, float], Iterable[object]]:
     """Returns a handler that sets the timer again whenever it has fired."""
 
-    def does(message: Message, now: float) -> Iterable[Message]:
+    def does(message: object, now: float) -> Iterable[object]:
         if probe.deadline is None or now >= probe.deadline:
             probe.deadline = now + every
         return []
@@ -109,7 +108,7 @@ def test_a_timer_that_was_wound_before_the_clock_went_slower_does_not_ring_early
     runtime.run(2.0)
     host.drift(0.5)
 
-    def does(message: Message, now: float) -> Iterable[Message]:
+    def does(message: object, now: float) -> Iterable[object]:
         assert now >= 10.0
         probe.deadline = None
         return []

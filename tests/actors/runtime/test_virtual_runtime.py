@@ -15,7 +15,6 @@ from actors.runtime.virtual import VirtualRuntime, describe
 from actors.runtime.wiring import ActorRegistry
 from scenarios.simulated.simulation import World
 from smeg import messages as m
-from smeg.util.core import Message
 from tests.actors.virtual_probe import Probe, started
 
 SCRIPT = """
@@ -30,10 +29,10 @@ print(world.runtime.trace, world.runtime.delivered)
 ROOT = Path(__file__).parents[3]
 
 
-def disarm(probe: Probe, at: float = 0.0) -> Callable[[Message, float], Iterable[Message]]:
+def disarm(probe: Probe, at: float = 0.0) -> Callable[[object, float], Iterable[object]]:
     """Returns a handler that turns the timer off from this time on."""
 
-    def does(message: Message, now: float) -> Iterable[Message]:
+    def does(message: object, now: float) -> Iterable[object]:
         if now >= at:
             probe.deadline = None
         return []
@@ -75,8 +74,8 @@ def test_messages_of_several_senders_come_in_an_order_that_follows_from_the_seed
         host = runtime.host("a")
         came: list[str] = []
 
-        def note(name: str) -> Callable[[Message, float], Iterable[Message]]:
-            def does(message: Message, now: float) -> Iterable[Message]:
+        def note(name: str) -> Callable[[object, float], Iterable[object]]:
+            def does(message: object, now: float) -> Iterable[object]:
                 came.append(name)
                 return []
 
@@ -107,7 +106,7 @@ def test_messages_of_one_sender_keep_their_order() -> None:
 def test_an_actor_whose_inbox_is_never_empty_still_runs_its_timers_and_reports() -> None:
     runtime, settled = VirtualRuntime(5), []
 
-    def does(message: Message, now: float) -> Iterable[Message]:
+    def does(message: object, now: float) -> Iterable[object]:
         if len(probe.got) <= 100:
             address.tell(message)
             settled.append(probe.settled)
@@ -184,7 +183,7 @@ def test_a_clock_that_began_elsewhere_rings_no_timer_early(offset: float) -> Non
     probe, _ = started(host)
     probe.deadline = host.now() + 0.3
 
-    def tick(message: Message, now: float) -> Iterable[Message]:
+    def tick(message: object, now: float) -> Iterable[object]:
         assert probe.deadline is not None
         if now >= probe.deadline:
             probe.deadline = now + 0.3
@@ -216,7 +215,7 @@ def test_an_actor_that_fails_is_closed_and_handles_no_more_and_its_supervisor_he
     vars(host)["failed"] = lambda name, failure: seen.append(f"{name}: {failure!r}")
     supervisor, above = started(host)
 
-    def fail(message: Message, now: float) -> Iterable[Message]:
+    def fail(message: object, now: float) -> Iterable[object]:
         if isinstance(message, m.HostnameResolved):
             raise ValueError("of purpose")
         return []

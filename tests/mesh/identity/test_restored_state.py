@@ -19,7 +19,6 @@ from smeg.model.devices.device_list import Device, body
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.model.membership.startup import Keys, Origin
 from smeg.model.storage.stored_mesh import StoredMesh
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 from tests.helpers.builders import QUICK, VERIFIER, WALL, NodeStore, secret
 from tests.helpers.mesh_facts import facts_changed
@@ -63,7 +62,7 @@ class Resumed:
         self.ended: list[m.MeshStopped] = []
         self.searched_for_duplicate: set[Endpoint] = set()
 
-    def on_message(self, message: Message, now: float) -> None:
+    def on_message(self, message: object, now: float) -> None:
         waiting = [*self.core.handle(message, now), *self.core.settle(now)]
         while waiting:
             out = waiting.pop(0)

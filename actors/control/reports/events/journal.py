@@ -12,6 +12,7 @@ from typing import cast
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from actors.control.mailbox import Update
 from actors.control.reports.events.device_events import device_changes, expiry_changes
 from actors.control.reports.events.relay_events import describe_decision
 from actors.control.reports.paths.isolation import isolation_problems
@@ -26,7 +27,6 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.errors import Problem
 from smeg.model.mesh_facts import MeshFacts
-from smeg.util.core import Message
 
 MAX_PER_CHANGE = 32
 """The most events of one kind that one change causes about joins, paths, routes or devices. The rest are only counted,
@@ -66,7 +66,7 @@ class Journal:
         self._isolation: dict[str, Problem] = {}
         """By mesh: the problem that was last recorded while this node reaches no member."""
 
-    def update(self, message: Message, view: MeshView | None, wall: int) -> list[Event]:
+    def update(self, message: Update, view: MeshView | None, wall: int) -> list[Event]:
         """Record and return the events that follow from a message. `view` is the mesh before this message."""
         events = list(self._derive_events(message, view))
         if isinstance(message, m.MeshStopped):
@@ -122,7 +122,7 @@ class Journal:
         rows = [cast("EventRow", {"number": sequence, "time": at, **asdict(event)}) for sequence, at, event in found]
         return {"run": self._run, "next": self._next_number, "missed": max(0, first - start), "events": rows}
 
-    def _derive_events(self, message: Message, view: MeshView | None) -> Iterator[Event]:
+    def _derive_events(self, message: Update, view: MeshView | None) -> Iterator[Event]:
         match message:
             case m.MeshAnnounced() if view is None:
                 yield Event("mesh-known", message.name, text=f"the mesh is {message.state}")
@@ -255,7 +255,7 @@ def update_path_history(view: MeshView, report: MemberPaths, wall: int, now: flo
     return history.record_paths(paths, wall, now)
 
 
-def affects_paths(message: Message, view: MeshView) -> bool:
+def affects_paths(message: Update, view: MeshView) -> bool:
     """Whether this message may change the path to a member. `view` is the mesh before the message."""
     if isinstance(message, m.PeerStatsRead):
         return reached_endpoints(message.stats) != reached_endpoints(view.peer_stats)

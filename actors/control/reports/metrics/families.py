@@ -16,6 +16,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 from msgspec import Struct, field
 
+from actors.control.mailbox import Update
 from actors.control.reports.events.journal import Event
 from actors.control.reports.metrics.exposition import Family, Histogram, Samples, format_family
 from actors.control.reports.paths.path_reports import MemberPaths
@@ -27,7 +28,6 @@ from smeg.commands.node import Status
 from smeg.documents.keys import NodeKey
 from smeg.model.process_usage import ProcessUsage
 from smeg.model.tunnels.interface import KINDS, PeerStats
-from smeg.util.core import Message
 
 LATENCY_BUCKETS_SECONDS = (0.5, 1, 2, 3, 4, 5, 6, 8, 10, 15, 30, 60)
 PREDECLARED_CODES = (
@@ -58,7 +58,7 @@ class QueueStats(Struct, frozen=True):
 
 
 class MeshCounters(Struct):
-    messages: Counter[type[Message]] = field(default_factory=Counter)
+    messages: Counter[type[Update]] = field(default_factory=Counter)
     events: Counter[str] = field(default_factory=Counter)
     route_changes: int = 0
     latency: Histogram = field(default_factory=lambda: Histogram(LATENCY_BUCKETS_SECONDS))
@@ -66,7 +66,7 @@ class MeshCounters(Struct):
     received: int = 0
     sent: int = 0
 
-    def count(self, message: Message, view: MeshView) -> None:
+    def count(self, message: Update, view: MeshView) -> None:
         self.messages[type(message)] += 1
         match message:
             case m.DetectionTimes():
@@ -97,7 +97,7 @@ class EventCounters:
         self.problems = Counter(dict.fromkeys(PREDECLARED_CODES, 0))
         self.meshes: defaultdict[str, MeshCounters] = defaultdict(MeshCounters)
 
-    def count(self, message: Message, view: MeshView | None) -> None:
+    def count(self, message: Update, view: MeshView | None) -> None:
         """`view` is the mesh before this message, if this node is in that mesh."""
         if isinstance(message, m.MeshStopped):
             self.meshes.pop(message.mesh, None)

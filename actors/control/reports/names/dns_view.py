@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping
 
+from actors.control.mailbox import Update
 from actors.control.reports.names.dns_records import NameServices, NamesReport
 from actors.control.reports.shared.mesh_view import MeshView
 from smeg import messages as m
 from smeg.dns.external_domains import ExternalDomains
-from smeg.util.core import Message
 
 
 class DnsView:
@@ -21,9 +21,10 @@ class DnsView:
         self._domains_by_actor: dict[str, Mapping[str, str]] = {}
         self._records_by_actor: dict[str, m.DnsRecordsApplied] = {}
 
-    def update(self, message: Message) -> None:
-        self.external_domains.update(message)
+    def update(self, message: Update) -> None:
         match message:
+            case m.DomainsAccepted() | m.FactsChanged() | m.MeshStopped():
+                self.external_domains.update(message)
             case m.SupervisorReport():
                 before, self._actors = self._actors, {actor.name for actor in message.actors}
                 for ended in before - self._actors:

@@ -9,6 +9,7 @@ from math import inf
 
 from msgspec import Struct, field
 
+from actors.control.mailbox import Update
 from actors.control.reports.shared.path_history import PathHistory
 from smeg import messages as m
 from smeg.commands.exits import Advertiser
@@ -31,7 +32,6 @@ from smeg.model.tunnels.interface import InterfaceState, PeerStats, Quality
 from smeg.model.tunnels.path_state import PathState
 from smeg.paths.relays import Relays
 from smeg.problems.admin_names import with_admin_names
-from smeg.util.core import Message
 from smeg.util.replacing import replace
 
 
@@ -109,7 +109,7 @@ class MeshView(Struct):
     peer_rtts: Mapping[NodeKey, float] = field(default_factory=dict)
     relay_choice: m.RelayChoiceChanged = field(default_factory=lambda: m.RelayChoiceChanged(""))
 
-    def update(self, message: Message, node: NodeKey, wall: int = 0, now: float = 0.0) -> None:
+    def update(self, message: Update, node: NodeKey, wall: int = 0, now: float = 0.0) -> None:
         """Store a message about this mesh. `node` is this node, `wall` Unix time, and `now` monotonic seconds."""
         self.history.update(message, wall, now)
         match message:

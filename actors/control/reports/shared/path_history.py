@@ -9,6 +9,7 @@ from math import inf
 
 from msgspec import Struct
 
+from actors.control.mailbox import Update
 from smeg import messages as m
 from smeg.commands.members import PathKind
 from smeg.documents.endpoints import Endpoint
@@ -16,7 +17,6 @@ from smeg.documents.keys import NodeKey
 from smeg.model.tracked_map import changed_keys
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.view import View
-from smeg.util.core import Message
 
 ABSENT_SECONDS = 3.0
 """Debounces absence: a member that was only reconnecting is back within this time."""
@@ -68,7 +68,7 @@ class PathHistory:
         """The mesh state and the `reached_endpoints` from which `paths` was computed. None before the first time.
         `events/journal.py` sets this, and passes it to `changed_clients` to recompute only the affected paths."""
 
-    def update(self, message: Message, wall: int, now: float = 0.0) -> None:
+    def update(self, message: Update, wall: int, now: float = 0.0) -> None:
         match message:
             case m.SleptOrMoved():
                 self._online_since = now

@@ -43,7 +43,7 @@ class HeldMessages:
         self._bytes = sum(len(each.payload) for each in self.messages)
 
 
-class Outbox:
+class Dispatcher:
     def __init__(
         self, transport: BaseTransport, address_book: AddressBook, resolver: Resolver, udp: UdpHeartbeats
     ) -> None:

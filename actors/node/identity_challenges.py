@@ -1,5 +1,5 @@
 """Encodes the challenges and responses by which two daemons with the same node keys detect each other
-(`duplicate_identity.py`). Error texts call both kinds of message a "greeting".
+(`duplicate_detector.py`). Error texts call both kinds of message a "greeting".
 
 Each message has a MAC (keyed BLAKE2b) under the node's secret identity key, so the member that forwards it can neither
 forge nor change it.

@@ -5,14 +5,13 @@ from random import Random
 
 import pytest
 
-from actors.mesh.identity.duplicate_identity import NONCE_LIFETIME, RESUME_AFTER, DuplicateDetector
+from actors.node.duplicate_detector import NONCE_LIFETIME, RESUME_AFTER, DuplicateDetector
 from smeg import messages as m
 from smeg.crdt.reused_counters import COUNTER_SKIP
 from smeg.documents.keys import NodeKey, new_secret
 from smeg.documents.tokens import Contact
 from smeg.errors import RemoteError
 from smeg.model.membership.startup import Keys
-from smeg.util.core import Message
 from smeg.util.schedule import act_until_settled
 from smeg.wire.payloads import PayloadKind, pack, unpack
 
@@ -33,7 +32,7 @@ def daemon(started_at: float, keys: Keys = KEYS) -> DuplicateDetector:
     return detector
 
 
-def mirrored(sent: list[Message]) -> m.Received:
+def mirrored(sent: list[object]) -> m.Received:
     greeting = sent[0]
     assert isinstance(greeting, m.SendToKeyHolders)
     payload = pack(PayloadKind.DUPLICATE_HELLO_FORWARDED, unpack(greeting.payload)[1])

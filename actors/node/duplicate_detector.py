@@ -18,8 +18,9 @@ from random import Random
 
 from msgspec import Struct
 
-from actors.mesh.identity import identity_challenges
-from actors.mesh.identity.identity_challenges import RANDOM_BYTES, IdentityMessage, MessageKind
+from actors.node import identity_challenges
+from actors.node.identity_challenges import RANDOM_BYTES, IdentityMessage, MessageKind
+from actors.node.mailbox import Outbox
 from smeg import messages as m
 from smeg.crdt.reused_counters import COUNTER_SKIP
 from smeg.documents.keys import x25519_public
@@ -27,7 +28,6 @@ from smeg.documents.tokens import Contact
 from smeg.errors import RemoteError
 from smeg.model.membership.startup import Keys
 from smeg.util.backoff import exponential_wait
-from smeg.util.core import Message
 from smeg.util.rate_limits import TokenBuckets
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
@@ -127,7 +127,7 @@ class DuplicateDetector:
         if self.pause is None:
             self._meshes.pop(mesh, None)
 
-    def receive(self, message: m.Received, now: float) -> list[Message]:
+    def receive(self, message: m.Received, now: float) -> list[Outbox]:
         """Mirror a member's message, or handle a mirrored one. Raises `RemoteError`."""
         if not self._rate_limits.take(message.curve, now):
             raise RemoteError("member-rate", "the member sends too many identity challenges")
@@ -140,7 +140,7 @@ class DuplicateDetector:
             return self._handle_mirrored(message, sealed, now)
         return []
 
-    def _handle_mirrored(self, message: m.Received, sealed: bytes, now: float) -> list[Message]:
+    def _handle_mirrored(self, message: m.Received, sealed: bytes, now: float) -> list[Outbox]:
         state = self._meshes[message.mesh]
         received = identity_challenges.unseal(sealed, message.mesh, self._identity)
         if received.daemon == self._id:
@@ -156,10 +156,10 @@ class DuplicateDetector:
             challenge.was_mirrored = True
             state.missing_echoes -= 1
 
-    def _respond(self, state: _MeshState, request: IdentityMessage, reflector: Contact, now: float) -> list[Message]:
+    def _respond(self, state: _MeshState, request: IdentityMessage, reflector: Contact, now: float) -> list[Outbox]:
         """Respond to a challenge. It may be a replay, so it does not prove that a duplicate exists."""
         mesh = state.inputs.mesh
-        out: list[Message] = [self._message(state, reflector, MessageKind.RESPONSE, request.nonce, now)]
+        out: list[Outbox] = [self._message(state, reflector, MessageKind.RESPONSE, request.nonce, now)]
         if request.purpose is MessageKind.CHALLENGE:
             # The sender may be the older daemon. Only its response to a challenge from here can show that.
             state.reset_backoff()
@@ -169,7 +169,7 @@ class DuplicateDetector:
             out.append(m.DuplicatePaused(mesh, request.counter))
         return out
 
-    def _handle_response(self, state: _MeshState, response: IdentityMessage, now: float) -> list[Message]:
+    def _handle_response(self, state: _MeshState, response: IdentityMessage, now: float) -> list[Outbox]:
         inputs = state.inputs
         challenge = self._sent.get(response.nonce)
         if challenge is None or now - challenge.sent_at > NONCE_LIFETIME:
@@ -196,13 +196,13 @@ class DuplicateDetector:
         penalty = OTHER_MACHINE_PENALTY if self.is_on_other_machine else 0.0
         return at - self._started_at - penalty
 
-    def act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Outbox]:
         now = schedule.now
         if schedule.is_due(self._report_ends_at):
             self._report_ends_at = None
         if self.pause is not None and schedule.is_due(self.pause.answered_at + self.pause.timeout):
             self._resume(now)
-        out: list[Message] = []
+        out: list[Outbox] = []
         for mesh, state in self._meshes.items():
             if mesh in self._used_counters:
                 # A vanished duplicate needs the same cleanup as a paused one: members still have its record.
@@ -226,7 +226,7 @@ class DuplicateDetector:
             return state.last_sent_at + min(state.interval, PAUSED_CHALLENGE_INTERVAL)
         return state.last_sent_at + state.interval if state.missing_echoes > 0 else None
 
-    def _send_challenge(self, state: _MeshState, now: float) -> list[Message]:
+    def _send_challenge(self, state: _MeshState, now: float) -> list[Outbox]:
         state.last_sent_at = now
         state.challenges += 1
         self._sent = {key: each for key, each in self._sent.items() if now - each.sent_at < NONCE_LIFETIME}
@@ -235,7 +235,7 @@ class DuplicateDetector:
         purpose = MessageKind.CHALLENGE if self.pause is None else MessageKind.PAUSED_CHALLENGE
         return [self._message(state, reflector, purpose, nonce, now) for reflector in state.inputs.contacts]
 
-    def _message(self, state: _MeshState, to: Contact, purpose: MessageKind, nonce: bytes, now: float) -> Message:
+    def _message(self, state: _MeshState, to: Contact, purpose: MessageKind, nonce: bytes, now: float) -> Outbox:
         inputs = state.inputs
         message = IdentityMessage(purpose, self._id, nonce, self._uptime(now), inputs.restored, inputs.counter)
         # A connection with this node's own key leads straight to the duplicate.
