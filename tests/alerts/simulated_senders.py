@@ -7,12 +7,13 @@ from pathlib import Path
 from actors.alerts.actor import NotifyActor
 from actors.node.environment import ActorOnDemand
 from actors.runtime.address import ActorKind
-from scenarios.simulated.simulation import Host, World
+from scenarios.simulated.simulation import Host
 from smeg.edges.disk.alerts_file import AlertsFiles
 from smeg.model.alerts.alert import Alert
 from smeg.model.alerts.formats import deliver
 from smeg.model.alerts.webhook import Attempt
 from smeg.util.replacing import replace
+from tests.mesh.worlds import UntracedWorld
 
 URL = "https://hooks.example.org/secret-topic"
 MESH = "home"
@@ -102,7 +103,7 @@ class Machine(Host):
         return self.state_dir / "meshes" / self.world.mesh / "notify.json"
 
 
-class Home(World):
+class Home(UntracedWorld):
     """A mesh that the first host has founded. A name may end in a role, as in `laptop:client`."""
 
     def __init__(self, folder: Path, *names: str, seed: int = 1):

@@ -9,6 +9,8 @@ from smeg.errors import LocalError
 from smeg.model.alerts.webhook import Attempt
 from tests.alerts.simulated_senders import MESH, UNREACHABLE, URL, Home, Machine, plug_in, restart, unplug
 
+pytestmark = pytest.mark.slow
+
 OFFLINE = ("nas", "offline")
 ONLINE = ("nas", "online")
 
@@ -76,6 +78,7 @@ def test_a_reboot_is_not_reported(home):
     assert home.webhook.posts == []
 
 
+@pytest.mark.also_quick
 def test_machines_that_fail_within_seconds_make_one_message(home):
     vps, nas, laptop = home.hosts
     vps.notify(after=20)
@@ -86,6 +89,7 @@ def test_machines_that_fail_within_seconds_make_one_message(home):
     assert [post.changes for post in home.webhook.posts] == [[("laptop", "offline"), OFFLINE]]
 
 
+@pytest.mark.also_quick
 def test_the_test_message_reports_those_that_are_offline_already(home):
     vps, nas, _ = home.hosts
     nas.crash()
@@ -160,6 +164,7 @@ def test_a_name_stays_bound_to_its_key(home):
     assert vps.watched() == ["laptop", "nas"]
 
 
+@pytest.mark.also_quick
 def test_tags_follow_the_admin_and_ignoring_wins(home):
     vps = home.hosts[0]
     vps.notify(watch=["tag:server"], ignore=["laptop"])
@@ -248,6 +253,7 @@ def test_a_hanging_post_delays_no_command_and_no_later_webhook(home):
     assert vps.ask("notify-off", mesh=MESH) == {"changed": False}
 
 
+@pytest.mark.also_quick
 def test_the_test_message_finds_the_format_unless_one_is_given(home):
     vps = home.hosts[0]
     home.webhook.formats = {"json"}
@@ -276,6 +282,7 @@ def test_a_heartbeat_monitor_gets_no_test_message_unless_a_format_is_given(home)
     assert vps.notify(url, format="text")["changed"]
 
 
+@pytest.mark.also_quick
 def test_a_refused_command_keeps_the_former_webhook(home):
     vps = home.hosts[0]
     vps.notify()
@@ -321,6 +328,7 @@ def test_a_failing_disk_is_shown_and_repeats_no_message(home):
     assert home.webhook.changes() == [OFFLINE]
 
 
+@pytest.mark.also_quick
 def test_the_configuration_waits_for_its_members_and_overrules_commands(home):
     vps = home.hosts[0]
     vps.settings["notify"] = (webhook_with_options({"url": URL, "watch": "db", "after": "10s"}),)

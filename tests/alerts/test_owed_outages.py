@@ -10,6 +10,8 @@ from smeg.model.alerts.webhook import Attempt
 from tests.alerts.simulated_senders import PORT_CLOSED, UNREACHABLE, URL, Home, plug_in, restart, unplug
 from tests.helpers.simulated_service import Wiki
 
+pytestmark = pytest.mark.slow
+
 OFFLINE = ("nas", "offline")
 ONLINE = ("nas", "online")
 REFUSED = Attempt("hooks.example.org answered 503", 503)
@@ -68,6 +70,7 @@ def test_an_outage_that_the_webhook_has_missed_is_reported_with_its_times(tmp_pa
     assert vps.codes() == []
 
 
+@pytest.mark.also_quick
 def test_a_new_webhook_gets_the_missed_outage_of_a_service_after_a_restart(tmp_path):
     home = Wiki(tmp_path)
     vps, web1, web2 = home.hosts
@@ -157,6 +160,7 @@ def test_a_refusal_is_shown_until_a_post_succeeds(tmp_path):
     assert vps.codes() == []
 
 
+@pytest.mark.also_quick
 def test_only_a_webhook_with_the_option_or_from_before_it_bypasses_the_kill_switch(tmp_path):
     vps = Home(tmp_path, *TWO).hosts[0]
 

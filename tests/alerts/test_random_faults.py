@@ -8,6 +8,8 @@ import pytest
 from smeg.model.alerts.webhook import Attempt
 from tests.alerts.simulated_senders import PORT_CLOSED, UNREACHABLE, Home
 
+pytestmark = pytest.mark.slow
+
 AFTER = 40
 DETECTION_SECONDS = 30
 """By so much the sender's view may lag behind the truth."""

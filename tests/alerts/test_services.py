@@ -13,6 +13,8 @@ from smeg.util.replacing import replace
 from tests.alerts.simulated_senders import MESH, plug_in, restart, unplug
 from tests.helpers.simulated_service import Wiki
 
+pytestmark = pytest.mark.slow
+
 DOWN = ("wiki", "offline")
 BACK = ("wiki", "online")
 
@@ -79,6 +81,7 @@ def test_a_removed_service_is_neither_an_outage_nor_a_recovery(home):
     assert heard(home) == [DOWN]
 
 
+@pytest.mark.also_quick
 def test_another_provider_ends_the_outage_also_for_a_sender_that_is_no_admin(home):
     _, web1, web2 = home.hosts
     web1.notify(after=10)

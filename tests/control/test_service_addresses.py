@@ -11,6 +11,8 @@ from smeg.model.process_usage import ProcessUsage
 from tests.alerts.simulated_senders import MESH
 from tests.helpers.simulated_service import Wiki
 
+pytestmark = pytest.mark.slow
+
 REFUSED = "its check of port 80 failed: Connection refused"
 
 
@@ -68,6 +70,7 @@ def test_a_healthy_provider_uses_itself_and_nothing_is_noted(home):
     assert_no_subnet_is_shown(home)
 
 
+@pytest.mark.also_quick
 def test_every_view_names_the_provider_in_use_and_the_failed_check(home):
     vps, web1, _ = home.hosts
     web1.stop_program()
@@ -88,6 +91,7 @@ def test_every_view_names_the_provider_in_use_and_the_failed_check(home):
     assert_no_subnet_is_shown(home)
 
 
+@pytest.mark.also_quick
 def test_down_warns_only_on_the_last_healthy_provider(home):
     _, web1, web2 = home.hosts
 

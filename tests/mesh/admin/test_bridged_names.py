@@ -13,12 +13,13 @@ from smeg.errors import LocalError
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.util.replacing import replace
 from tests.helpers.mesh_facts import facts_changed
+from tests.mesh.worlds import UntracedWorld
 
 
 @pytest.fixture
 def world() -> World:
     """The meshes work, lab and partner in a row. `erp` in work names the last host, which is only in partner."""
-    world = World(1, 4)
+    world = UntracedWorld(1, 4)
     laptop, first, second, far = world.hosts
     for host in world.hosts:
         host.start(routes=RoutePolicy(general=MeshPolicy(bridge=host in (first, second))))
