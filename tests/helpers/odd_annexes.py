@@ -102,7 +102,8 @@ class _Host(Host):
 
     def on_message(self, message: object) -> None:
         super().on_message(message)
-        self.zone.update(message)
+        if isinstance(message, m.ZoneUpdate | m.Ipv4Routed):
+            self.zone.update(message)
 
 
 class MeshWithLiar(World):
