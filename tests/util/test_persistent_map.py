@@ -22,7 +22,8 @@ def test_each_version_keeps_its_entries(changes: list[tuple[bytes, int | None]])
 
     for version, model in versions:
         assert dict(zip(version, version.values(), strict=True)) == model
-        assert version == Map(model) and hash(version) == hash(Map(model))
+        assert version == Map(model)
+        assert hash(version) == hash(Map(model))
         assert (version == versions[-1][0]) == (model == versions[-1][1])
 
 
