@@ -33,6 +33,7 @@ def let_in(world: Meshes, sources: str) -> set[str]:
     return {name for name, each in networks.items() if own.allows(IPv4Network(each[20]), SSH)}
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("source", ["site:east", str(OFFICE), "192.168.1.20", "192.168.0.0/16", "all"])
 def test_a_rule_lets_a_network_in_only_if_it_is_shared_both_ways(source: str) -> None:
     assert let_in(offices(east=True), source) == {"east", "plain"}

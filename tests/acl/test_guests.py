@@ -67,6 +67,7 @@ def test_the_tests_of_a_file_know_the_name_and_a_future_guest():
     assert check(f"allow: [{{from: [all, tag:guest]}}]\n{tests}", ENTITIES, {}).mistakes
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", range(25))
 def test_the_filters_treat_non_guests_like_a_list_of_them(seed):
     random = Random(seed)

@@ -107,7 +107,7 @@ def test_a_member_can_plant_no_text_and_no_row_about_another_machine(desk: Desk)
     assert connections_of(desk.ask, "demo", "host2")["incomplete"] == ["host3"]
 
 
-@pytest.mark.parametrize("count", [0, 250, 251, 2300])
+@pytest.mark.parametrize("count", [0, 250, 251, pytest.param(2300, marks=pytest.mark.slow)])
 def test_all_pages_arrive_and_the_filters_apply_before_paging(desk: Desk, count: int) -> None:
     scan = (desk.attempt("host3", 1000 + each, "failed", family=each % 2) for each in range(count))
     desk.logs["host2"] = ConnectionLog((desk.attempt("host1", 22), *scan, desk.attempt("host1", 23, family=1)))

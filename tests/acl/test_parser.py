@@ -133,6 +133,7 @@ def nested(depth: int, seed: int) -> str:
     return "\n".join(["groups:", *groups, f"allow: [{{from: g{depth}}}]"])
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", range(3))
 def test_groups_may_be_sixteen_deep_in_any_order(seed: int):
     assert not mistakes(nested(16, seed))

@@ -105,6 +105,7 @@ def test_list_tells_reported_outages_from_the_others(daemon):
     assert lines[-3:] == ["reported offline: nas", "not reported yet: pi", "last error: HTTP status 503"]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("body", [{"url": [URL]}, {"url": {"a": URL}}, {"url": URL, "after": 1}, {"uri": URL}, URL])
 def test_the_api_does_not_repeat_the_url_of_an_invalid_request(daemon, body):
     with api_service(daemon.path) as api:

@@ -214,6 +214,7 @@ def share_beside(daemon: CannedDaemon, command: str, *changes: dict) -> str:
     return result.stderr
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(
     ("command", "others", "routes"),
     [

@@ -36,6 +36,7 @@ def alias(of: Host, among: Host) -> str:
     return next(str(row["alias"]) for row in among.dashboard.members("demo")["members"] if row["name"] == of.name)
 
 
+@pytest.mark.slow
 @settings(max_examples=3, deadline=None)
 @given(st.integers(0, 10**6), st.integers(0, 4))
 def test_a_member_that_is_reported_as_agreeing_has_the_change(seed: int, writer: int) -> None:

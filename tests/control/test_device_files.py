@@ -109,6 +109,7 @@ def test_a_subnet_that_contains_the_meshs_network_belongs_in_a_file() -> None:
     assert reasons(world, phone(own(world))) == no_route(WIDE)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(
     ("destination", "missing"),
     [

@@ -115,6 +115,7 @@ def test_only_ordinary_queries_reach_the_resolvers(query: dns.message.Message, r
     assert answer.rcode() == rcode
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("rdclass", [0, 2, 3, 4, 254, 255, 65535])
 @pytest.mark.parametrize("kind", ["A", "AAAA", "PTR", "CNAME"])
 @pytest.mark.parametrize("data", [bytes(4), bytes(16), b"\0", b"\0\0\1", b""])

@@ -65,6 +65,7 @@ def test_a_restarted_daemon_is_down_at_once_and_back_at_once_and_stays(size: int
     assert bench.thought_dead == {}
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(("peers", "clients"), [(1, 1), (1, 2), (3, 2), *long_cases((9, 2))])
 def test_a_daemon_that_announces_its_restart_is_down_and_back_at_once_also_behind_nat(peers: int, clients: int) -> None:
     bench = Bench(members(peers, clients))
@@ -79,6 +80,7 @@ def test_a_daemon_that_announces_its_restart_is_down_and_back_at_once_also_behin
         assert bench.run(3.0, bench.agree)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(("peers", "clients"), [(1, 1), (3, 2), *long_cases((9, 2))])
 @pytest.mark.parametrize("answers", [True, False])
 def test_a_client_whose_daemon_is_killed_is_down_as_long_as_its_host_answers_by_its_tunnel(

@@ -171,6 +171,7 @@ def test_a_loss_of_one_message_in_five_prunes_nobody() -> None:
     assert not bench.thought_dead
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", [1, 2, 3, *long_cases(*range(4, 9))])
 def test_two_members_that_were_cut_off_together_do_not_confirm_each_others_suspicions(seed: int) -> None:
     bench = Bench(members(4), seed=seed)

@@ -83,6 +83,7 @@ class Peer(OneCore):
         return {key for _, bits in reader.merge(tag, answers) for key in reader.keys(bits)}
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("clients", [3, 60])
 def test_nobody_is_pinged_or_pruned_while_the_gossip_actor_has_not_caught_up(clients: int) -> None:
     peer = Peer(clients)

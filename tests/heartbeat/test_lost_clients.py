@@ -41,6 +41,7 @@ def test_a_client_whose_peers_and_their_successors_die_stays_alive_and_learns_of
     assert bench.false_deaths() == set()
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(("peers", "interval"), [(1, 1.0), (2, 5.0), *long_cases((4, 5.0))])
 def test_clients_that_lose_all_peers_do_not_take_each_other_for_dead(peers: int, interval: float) -> None:
     """Hosts behind one router still talk to each other when it loses its connection to the outside."""
@@ -251,6 +252,7 @@ def test_a_lost_client_does_not_ping_a_peer_again_that_is_its_contact() -> None:
     assert {to for to, _ in client.sent(PayloadKind.PING)} - set(EVERYBODY.rings.upstream(CLIENT)) == set(unknown)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("living", range(10))
 def test_one_contact_that_still_answers_keeps_a_lost_client_from_pruning_the_leader(living: int) -> None:
     """The other contacts have answered a ping once, and ignore the client now."""

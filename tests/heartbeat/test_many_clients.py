@@ -14,6 +14,8 @@ from smeg.wire.heartbeat import HeartbeatMessage
 from smeg.wire.payloads import PayloadKind, pack
 from tests.heartbeat.liveness_bench import OneCore, members
 
+pytestmark = pytest.mark.slow
+
 CLIENTS = 250
 RARE_EPOCHS = DetectionConfig(interval=1000.0)
 BEAT = HeartbeatMessage(0, EMPTY_ROOT, 0, 0.0).pack(PayloadKind.BEAT.value)

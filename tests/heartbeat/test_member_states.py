@@ -269,6 +269,7 @@ def test_a_healed_partition_causes_no_storm_of_refutations(seconds: float) -> No
     assert refutations(seconds) < 8
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seconds_after_refutation", [0.3, 1.5, 4.0])
 @pytest.mark.parametrize("is_really_dead", [True, False])
 def test_a_refutation_from_before_an_observers_start_revives_nobody(seconds_after_refutation, is_really_dead) -> None:

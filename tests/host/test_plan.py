@@ -215,6 +215,7 @@ def test_a_path_mtu_gets_a_route_wherever_the_destination_leads_into_its_mesh() 
         assert narrow == replace(usual, routes=usual.routes | added)
 
 
+@pytest.mark.slow
 def test_no_own_chain_lies_between_the_counters_that_blame_another_firewall(random_cases):
     declaration = re.compile(r"chain (?!count_)(\w+) \{\s+type filter hook (?:input|output|forward) priority ([^;]+);")
     tables = filter(None, (case.plan().packet_path for case in random_cases))

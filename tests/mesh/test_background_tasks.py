@@ -12,6 +12,7 @@ from smeg.util.schedule import Schedule
 from tests.mesh.worlds import codes, quick_mesh, started_world
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("worker", [TokenExpiry, MemberConfirmer, Publisher])
 def test_an_error_is_a_problem_until_the_work_succeeds(worker: type, monkeypatch: pytest.MonkeyPatch) -> None:
     failures: list[float] = []

@@ -79,6 +79,7 @@ def test_no_name_becomes_a_mention_a_link_or_a_second_line(name):
     assert b"@" not in alert_body(alert, URL, "json")
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("name", ["a", "a" * 63, "東" * 50])
 def test_many_changes_fit_discord_and_ntfy_and_the_rest_is_counted(name):
     alert = Alert(name, name, (Change(name, "id", "offline"),) * 500)

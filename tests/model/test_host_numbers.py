@@ -11,6 +11,7 @@ from smeg.model.membership.annex_table import AnnexTable, annexes_with_label, au
 from tests.actors.device_bench import members
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", range(5))
 def test_numbers_and_labels_follow_the_changes(seed: int) -> None:
     random, everybody = Random(seed), members(8)

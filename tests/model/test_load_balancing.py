@@ -70,6 +70,7 @@ def test_twenty_exits_share_ten_thousand_keys_evenly() -> None:
     assert max(load.values()) <= 1.15 * 10_000 / 20
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("weights", [(1, 2), (1, 3, 4), (5, 1)])
 def test_an_exit_gets_what_its_weight_says(weights: tuple[int, ...]) -> None:
     exits = {key(number): weight for number, weight in enumerate(weights)}

@@ -67,6 +67,7 @@ def resolved(members, published, offline):
     return {key: value for key, value in (found | dict(facts.sites.mapped_subnets)).items() if value}
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", range(4))
 def test_guests_change_nothing_for_permanent_machines(seed):
     random = Random(seed)

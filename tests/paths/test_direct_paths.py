@@ -191,6 +191,7 @@ def test_a_node_that_removes_its_interface_ends_its_direct_paths(ended: int) -> 
     assert mesh.hops()[1 - ended] is None
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("key", [ONE, TWO])
 def test_a_node_that_leaves_at_any_step_of_an_agreement_ends_without_a_message(key: NodeKey) -> None:
     others = cores.store_of(node for node in NODES.values() if node.key != key).members

@@ -73,6 +73,7 @@ def measure_for_a_week(seed, peers, loss):
     return count, changes
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("loss", [0, 0.3, 0.6])
 def test_jitter_and_loss_never_change_the_relay_twice_in_an_hour(loss):
     runs = [measure_for_a_week(seed, (3, 10, 40)[seed % 3], loss)[1] for seed in range(15)]

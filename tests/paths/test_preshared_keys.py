@@ -78,6 +78,7 @@ def test_messages_that_are_lost_repeated_or_late_and_daemons_that_restart_cost_n
     assert couple.lost == 0
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("which", [0, 1])
 @pytest.mark.parametrize("messages", [1, 2, 3, 4])
 def test_a_daemon_that_restarts_during_a_key_exchange_keeps_its_session(which: int, messages: int) -> None:

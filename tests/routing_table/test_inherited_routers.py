@@ -59,6 +59,7 @@ def fail_to_open_once(host):
     host._open_backend = open_or_fail
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("interface_opens_late", [False, True])
 def test_a_restarted_daemon_never_leaves_its_router(interface_opens_late):
     office, seen = Office(), []
@@ -79,6 +80,7 @@ def test_a_restarted_daemon_never_leaves_its_router(interface_opens_late):
     assert office.lowest not in seen
 
 
+@pytest.mark.slow
 def test_a_restarted_daemon_leaves_a_router_that_has_failed_meanwhile():
     office = Office()
     office.user.kill_daemon()

@@ -30,6 +30,7 @@ def test_users_of_a_new_service_take_the_first_provider_even_if_it_reports_last(
     assert world.provider_for(second) is None, "it uses itself"
 
 
+@pytest.mark.slow_variations
 @either_order
 @pytest.mark.parametrize("has_served", [False, True])
 def test_users_keep_their_provider_when_the_first_recovers_and_new_ones_take_the_first(order, has_served):
@@ -45,6 +46,7 @@ def test_users_keep_their_provider_when_the_first_recovers_and_new_ones_take_the
     assert (world.provider_for(world.user), world.provider_for(newcomer)) == (second.label, first.label)
 
 
+@pytest.mark.slow_variations
 @either_order
 def test_with_failback_all_return_to_the_first_provider_and_the_other_still_offers_the_address(order):
     world, first, second = with_selection(Selection.FAILBACK, order)

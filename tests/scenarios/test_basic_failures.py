@@ -1,4 +1,4 @@
-"""A simulated mesh recovers from the basic kinds of failure. These tests belong to `make test` despite their cost."""
+"""A simulated mesh recovers from the basic kinds of failure. The first belongs to `make test` despite its cost."""
 
 import pytest
 
@@ -15,6 +15,7 @@ FAILURES = (
 )  # fmt: skip
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("name", FAILURES)
 def test_the_mesh_recovers(name: str) -> None:
     script, _ = read(LIBRARY / f"{name}.yaml")

@@ -38,6 +38,7 @@ def figures(*arguments: str) -> dict[str, str]:
     return {figure: value for figure, _, value in rows}
 
 
+@pytest.mark.slow
 def test_with_two_peers_each_peer_has_all_clients() -> None:
     assert figures("--part", "spread", "--size", "20")["clients of each of 2 peers"].startswith("mean 20; ")
 

@@ -30,6 +30,7 @@ def bare(script: Script) -> Script:
     return replace(script, timeline=timeline, expect=expect)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("path", library(), ids=lambda path: path.stem)
 def test_a_written_script_is_read_back_unchanged(path: Path) -> None:
     script, _ = read(path)
@@ -60,6 +61,7 @@ def test_in_the_end_everything_is_fixed_and_something_is_expected_of_it() -> Non
         assert len(set(names)) == len(names)
 
 
+@pytest.mark.slow
 def test_all_verbs_that_this_world_knows_are_drawn() -> None:
     drawn = {type(event.action) for script in drawn_scripts() for event in script.timeline}
     # Some verbs are not drawn: hosts that are down at the end are started, no host may run with a copied state, and not

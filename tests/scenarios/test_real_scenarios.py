@@ -209,6 +209,7 @@ def test_missing_abilities_of_the_machine_are_reported_and_nothing_is_started(
     assert "loss" in done.stderr
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("path", sorted(LIBRARY.glob("*.yaml")), ids=lambda path: path.stem)
 def test_only_the_listed_scenarios_are_impossible_with_real_daemons(path: Path) -> None:
     script, _ = read(path)
@@ -226,6 +227,7 @@ def test_a_latency_that_is_too_high_for_real_daemons_is_reported() -> None:
     assert [limit.what for limit in limits(script, ALL) if limit.fatal] == ["delay"]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("word", [word for word in VERBS if word not in ("throttle", "drop-offloaded")])
 def test_only_verbs_for_links_need_more_of_the_kernel_than_namespaces(word: str) -> None:
     script = parse(f"{ALL_KINDS_OF_HOSTS}timeline:\n  - {documented_examples()[word]}\n", word)

@@ -316,6 +316,7 @@ def test_a_verdict_names_the_checks_that_this_world_cannot_make(file: Path) -> N
     assert "at-end: one-leader — it held\n" in output, "it stands on the same line"
 
 
+@pytest.mark.slow
 def test_a_number_of_hosts_that_a_script_cannot_have_is_refused_with_its_line(file: Path) -> None:
     file.write_text("hosts: {peers: {count: 3}}\ntimeline: [{kill: leader}]\n")
     refused = scenario("run", str(file), "--nodes", "1000")

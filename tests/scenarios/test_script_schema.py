@@ -35,6 +35,7 @@ def an_editor_takes(text: str) -> bool:
     return VALIDATOR.is_valid(yaml.safe_load(text))
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("path", library(), ids=lambda path: path.stem)
 def test_an_editor_takes_what_is_in_the_library(path: Path) -> None:
     assert an_editor_takes(path.read_text())

@@ -87,6 +87,7 @@ def test_packets_soon_are_as_large_as_the_link_takes_and_no_larger(mtu: int, los
         assert link.size > min(mtu, MTU) - STEP_BYTES
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("lost", [0.1, 0.2, 0.3, 0.5, 0.75])
 def test_random_loss_does_not_lower_the_size(lost: float) -> None:
     """An echo crosses a link twice, and that of a relay four times. So a link's 30 % become 50 or 75 %."""

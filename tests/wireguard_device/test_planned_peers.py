@@ -71,6 +71,7 @@ def test_a_client_is_decrypted_as_soon_as_its_relay_cannot_pass_on_encrypted_pac
     assert state == full_plan(mesh)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("role", ROLES)
 def test_a_join_or_a_death_plans_a_few_members_of_hundreds(role: Role, monkeypatch: pytest.MonkeyPatch) -> None:
     mesh = ChangingMesh(1, role, 400)

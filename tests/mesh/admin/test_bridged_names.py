@@ -65,6 +65,7 @@ def test_the_name_resolves_while_a_bridge_leads_there(world: World) -> None:
     assert "no bridge leads" in show(laptop, "erp")["problem"]["message"]
 
 
+@pytest.mark.slow
 def test_other_addresses_and_a_site_are_refused(world: World) -> None:
     laptop, *_, far = world.hosts
     for target in ("fd00::7", "2001:db8::7", "::ffff:192.168.1.20", "::"):

@@ -126,6 +126,7 @@ def test_a_service_lapses_with_its_record(monkeypatch) -> None:
     assert not remove(admin, "wiki")["changed"]
 
 
+@pytest.mark.slow
 def test_an_offline_provider_serves_when_it_is_back_and_an_evicted_one_blocks_nothing() -> None:
     world = AdminsWorld(5, hosts=3, admins=1)
     admin, late, evicted = world.hosts
@@ -142,6 +143,7 @@ def test_an_offline_provider_serves_when_it_is_back_and_an_evicted_one_blocks_no
     assert offering(admin) == {}
 
 
+@pytest.mark.slow
 def test_services_whose_names_have_the_same_hash_get_different_addresses() -> None:
     world = AdminsWorld(6, hosts=1, admins=1)
     (admin,) = world.hosts
@@ -176,6 +178,7 @@ def test_services_avoid_the_sites_and_the_mapped_subnets_in_use() -> None:
     assert IPv4Address(serve(admin, "wiki", router.name)["address"]).packed[2] == LAST_MAPPED_OCTET - 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_unaware", [False, True])
 def test_a_subnet_router_skips_the_services_subnet_or_the_admin_is_told(is_unaware: bool, monkeypatch) -> None:
     world = AdminsWorld(9, hosts=2, admins=1)
@@ -191,6 +194,7 @@ def test_a_subnet_router_skips_the_services_subnet_or_the_admin_is_told(is_unawa
     assert [len(notes(each, "service-address-conflict")) for each in (admin, router)] == [int(is_unaware), 0]
 
 
+@pytest.mark.slow
 def test_a_service_is_moved_into_the_network_that_an_unaware_admin_has_chosen(monkeypatch) -> None:
     world = AdminsWorld(10, hosts=2, admins=1)
     admin, provider = world.hosts
@@ -204,6 +208,7 @@ def test_a_service_is_moved_into_the_network_that_an_unaware_admin_has_chosen(mo
     assert notes(admin, "service-address-conflict") == []
 
 
+@pytest.mark.slow
 def test_a_provider_keeps_serving_with_a_new_key_until_its_access_ends() -> None:
     world = AdminsWorld(11, hosts=2, admins=1)
     admin, provider = world.hosts
@@ -224,6 +229,7 @@ def test_a_provider_keeps_serving_with_a_new_key_until_its_access_ends() -> None
     assert "has ended" in refusal(admin, "add-service-address", **request).message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("earlier", "later"), [("wiki", "shop"), ("shop", "wiki")])
 def test_of_two_services_with_one_address_the_later_fails_until_it_is_added_again(earlier, later, monkeypatch) -> None:
     monkeypatch.setattr(service_definitions, "blake2b", lambda *_, **__: blake2b(digest_size=4))
@@ -262,6 +268,7 @@ def test_a_userspace_member_is_refused(world: AdminsWorld, monkeypatch) -> None:
     assert "userspace networking" in problem.message
 
 
+@pytest.mark.slow
 def test_an_eviction_names_the_services_of_the_machine() -> None:
     world = AdminsWorld(16, hosts=4, admins=1)
     admin, first, second, other = world.hosts

@@ -83,6 +83,7 @@ def test_with_a_member_of_1_9_providers_can_only_be_removed() -> None:
     assert remove(admin, "wiki")["changed"]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(
     ("command", "arguments"),
     [
@@ -181,6 +182,7 @@ def test_whatever_two_admins_do_every_defined_service_is_served(seed: int) -> No
         assert served == {service.address for service in services.values()}
 
 
+@pytest.mark.slow
 def test_a_grant_of_the_address_of_a_service_says_that_it_has_no_effect() -> None:
     admin, provider, other = AdminsWorld(2, hosts=3, admins=1).hosts
     serve(admin, "wiki", provider.name, ports=UNCHECKED)

@@ -68,6 +68,7 @@ class Admin:
         self.overwritten |= other.overwritten
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", range(20))
 def test_an_item_is_in_force_if_all_of_its_latest_changes_grant_it(seed: int) -> None:
     random = Random(seed)
