@@ -1,5 +1,5 @@
 # A node, and smeg-api for who starts it. It needs the capability NET_ADMIN and, where the kernel has no WireGuard, the
-# device /dev/net/tun; see docs/guides/docker.md. BASE is any Debian 12 whose python3 is 3.14, with venv and C headers.
+# device /dev/net/tun; see docs/guides/docker.md. BASE is any Debian 12 whose python3 is 3.14, with venv.
 ARG BASE=python:3.14-slim-bookworm
 ARG GO=golang:1.27-bookworm
 # A version of wireguard-go to use instead of the locked version.
@@ -8,15 +8,10 @@ ARG WIREGUARD=
 FROM ${BASE} AS build
 WORKDIR /source
 ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1
-# immutables has no wheel for this Python. The locked setuptools compiles it: build isolation would fetch the newest.
-RUN apt-get update \
- && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends gcc libc6-dev \
- && rm -rf /var/lib/apt/lists/*
 COPY smeg/edges/packaging/locks /locks
 RUN python3 -m venv /opt/smegmesh \
  && /opt/smegmesh/bin/pip install --require-hashes --only-binary=:all: -r /locks/build-requirements.txt --target /tools \
- && PYTHONPATH=/tools /opt/smegmesh/bin/pip install --require-hashes --only-binary=:all: --no-binary=immutables \
-    --no-build-isolation -r /locks/requirements.txt
+ && /opt/smegmesh/bin/pip install --require-hashes --only-binary=:all: -r /locks/requirements.txt
 COPY . .
 RUN PYTHONPATH=/tools /opt/smegmesh/bin/pip install --no-index --no-build-isolation '.[api,sso]'
 

@@ -1,6 +1,6 @@
 # `make help` lists the targets, from the lines that begin with ## above them.
 
-PYTHON ?= $(shell sh $(packaging)/needs.sh pythons | sed -n 1p)
+PYTHON ?= $(shell PATH="$$PATH:$(fetched_python)/bin" sh $(packaging)/needs.sh pythons | sed -n 1p)
 DOCKER ?= docker
 IMAGE ?= smegmesh
 PREFIX ?= /opt/smegmesh
@@ -28,6 +28,7 @@ unexport PYTHONDONTWRITEBYTECODE
 export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
 
 packaging := smeg/edges/packaging
+fetched_python := .cache/python
 releasing = -m smeg.edges.packaging.release --cache '$(BUILD)/cache'
 # $(call need,COMMAND:PACKAGE ...): install the packages of the commands that are missing, or say which they are.
 need = sh $(packaging)/needs.sh programs $(1) || exit
@@ -38,7 +39,7 @@ try_netstack = ! command -v go >/dev/null || make --silent netstack || echo 'Goi
 need_python = sh $(packaging)/needs.sh python $(PYTHON)
 kernel_wireguard = sh $(packaging)/needs.sh kernel-wireguard
 
-.PHONY: help docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines machine-packages test-arm test-versions test-all soak soak-day week fuzz mutants check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go netstack test-netstack fuzz-netstack python-packages demo-packages quick-packages test-packages
+.PHONY: help docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines machine-packages test-arm test-versions test-all soak soak-day week fuzz mutants check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go netstack test-netstack fuzz-netstack python python-packages demo-packages quick-packages test-packages
 
 ## Run four nodes on this machine, and cut the power of their relay. KEEP=1 ends in a shell on a node.
 ## Where tunnels are forbidden it uses userspace networking if Go is there, or fails with REAL=1.
@@ -93,7 +94,7 @@ test-arm: .venv/installed-dev | machine-packages
 versions := $(BUILD)/versions
 TESTS ?= $(cheap) --ignore tests/daemons --ignore tests/machines --ignore tests/scenarios
 ## Run the cheap tests with another PYTHON=..., or with the oldest supported packages (LOWEST=1).
-test-versions: | test-packages
+test-versions: | python test-packages
 	@$(need_python)
 	$(PYTHON) -m venv --clear $(versions)
 	$(versions)/bin/pip install --quiet --disable-pip-version-check uv
@@ -185,7 +186,7 @@ scenarios: .venv/installed $(if $(filter real,$(WORLD)),| test-packages)
 
 # Unless PYTHON is given, these look for one that the service can see, and `install` prefers the folder of a release.
 given_python = $(if $(filter file,$(origin PYTHON)),,'$(PYTHON)')
-## Install smegmesh in /opt/smegmesh.
+## Install smegmesh in /opt/smegmesh. Where Python 3.14 is missing, this fetches it.
 install:
 	@sh $(packaging)/from-source.sh install '$(BUILD)' '$(PREFIX)' $(given_python)
 
@@ -197,23 +198,20 @@ uninstall:
 deb:
 	@sh $(packaging)/from-source.sh deb '$(BUILD)' $(given_python)
 
-# The signing key is within reach of this program, so its environment has only locked packages. A package without
-# a wheel for this Python is compiled by the locked setuptools, because build isolation would fetch the newest.
+# The signing key is within reach of this program, so its environment has only locked wheels.
 ## Build tar files, .deb and .rpm with their own Python, in build/release. Needs micromamba.
 ## PROCESSOR=x86_64 or aarch64 builds for one architecture, and TAR=1 only the tar files.
 ## KEY=FILE signs them, and makes an apt repository.
-release:
+release: | python
 	@[ -d '$(BUILD)/cache' ] || printf '%s\n' \
 	  'The first release fetches its tools. It takes about 3 GB of space and over five minutes of processor time.' \
 	  'TAR=1 builds only the tar files, and PROCESSOR=x86_64 or aarch64 builds for one processor; both take less.' \
-	  '`make install` needs no release, and `smeg-cli add` needs one only for a machine that cannot build smegmesh.'
+	  '`make install` needs no release, and `smeg-cli add` needs one only for a machine without internet access.'
 	@$(need_python)
 	@echo 'Making an environment for the build ...'
 	@$(PYTHON) -m venv --clear '$(BUILD)/releasing'
-	@for lock in build-requirements.txt requirements.txt; do \
-	  '$(BUILD)/releasing/bin/python' -m pip install --quiet --disable-pip-version-check \
-	    --require-hashes --no-build-isolation -r $(packaging)/locks/$$lock || exit; \
-	done
+	@'$(BUILD)/releasing/bin/python' -m pip install --quiet --disable-pip-version-check \
+	  --require-hashes --only-binary=:all: -r $(packaging)/locks/requirements.txt
 	@$(call need,$(if $(KEY),gpg:gpg gpg-agent:gpg-agent apt-ftparchive:apt-utils))
 	@'$(BUILD)/releasing/bin/python' $(releasing) build '$(BUILD)' \
 	  $(addprefix --processor=,$(PROCESSOR)) $(if $(TAR),--tar-only) $(if $(KEY),--key '$(KEY)')
@@ -270,7 +268,7 @@ clean:
 help:
 	@awk -F: '/^## / { text = text indent substr($$0, 4); indent = sprintf("\n%15s", ""); next } \
 	  text { printf "%-14s %s\n", $$1, text; text = indent = "" }' Makefile
-	@printf '\n%s\n' 'PYTHON=... chooses the interpreter (3.14 or later). As root on Debian, missing packages are installed.'
+	@printf '\n%s\n' 'PYTHON=... chooses the interpreter; without Python 3.14, one is fetched. As root on Debian, missing packages are installed.'
 
 # An editable install, so that the commands always run the code in this folder.
 .venv/installed: $(metadata) | .venv/bin/pip
@@ -301,8 +299,13 @@ old_venv := $(wildcard .venv/lib/python3.1[0-3])
 .venv/bin/pip: $(if $(old_venv),python-packages) | python-packages
 	$(PYTHON) -m venv --clear .venv
 
-python-packages:
-	@[ -x .venv/bin/pip ] && [ -z '$(old_venv)' ] || $(need_python)
+needs_venv := $(if $(wildcard .venv/bin/pip),$(old_venv),yes)
+python-packages: | $(if $(needs_venv),python)
+	@$(if $(needs_venv),$(need_python))
+
+# make looks for PYTHON again in each later recipe.
+python:
+	@$(if $(PYTHON),,sh $(packaging)/from-source.sh python $(fetched_python))
 
 # If one of these programs is missing, the demo runs without tunnels, and says so.
 demo-packages: | python-packages

@@ -78,11 +78,8 @@ def test_without_systemd_a_python_in_a_home_folder_will_do(tmp_path: Path) -> No
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("difference", "packages"),
-    [("", ["gcc"]), ("sys.maxsize = 2**31 - 1", ["gcc", "libffi-dev", "libzmq3-dev"])],
-)
-def test_a_compiler_is_named_where_packages_have_no_wheel(tmp_path: Path, difference: str, packages: list[str]) -> None:
-    said = install(tmp_path, difference, cc="exit 127")
-    assert all(package in said for package in packages)
+def test_a_compiler_is_asked_for_only_where_packages_have_no_wheel(tmp_path: Path) -> None:
+    assert ACCEPTED in install(tmp_path, "", cc="exit 127")
+    said = install(tmp_path, "sys.maxsize = 2**31 - 1", cc="exit 127")
+    assert all(package in said for package in ("gcc", "libffi-dev", "libzmq3-dev"))
     assert ACCEPTED not in said

@@ -72,7 +72,7 @@ class Host:
         ("armv7l", "arm-linux-gnueabi", "2.36", C | RUST),
         ("armv6l", HF, "2.36", C | RUST),
         ("x86_64", I386, "2.36", C | RUST),
-        ("aarch64", "aarch64-linux-gnu", "2.36", {"python3.14-venv", "python3.14-dev", "gcc", "libc6-dev"}),
+        ("aarch64", "aarch64-linux-gnu", "2.36", {"python3.14-venv"}),
     ],
 )
 def test_a_platform_gets_the_tools_for_its_packages_without_wheels(tmp_path, machine, multiarch, glibc, expected):

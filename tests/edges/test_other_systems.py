@@ -96,16 +96,16 @@ def test_wireguard_go_is_asked_for_until_make_has_built_it(tmp_path):
 @pytest.mark.parametrize(
     ("manager", "python", "command"),
     [
-        ("dnf", "python3", "dnf install gcc glibc-devel python3-devel"),
-        ("dnf", "python3.14", "dnf install gcc glibc-devel python3.14-devel"),
-        ("pacman", "python3", "pacman -S --needed gcc glibc python"),
-        ("zypper", "python3", "zypper install gcc glibc-devel python314-devel"),
+        ("dnf", "python3", "dnf install gcc glibc-devel python3-devel "),
+        ("dnf", "python3.14", "dnf install gcc glibc-devel python3.14-devel "),
+        ("pacman", "python3", "pacman -S --needed gcc glibc python "),
+        ("zypper", "python3", "zypper install gcc glibc-devel python314-devel "),
     ],
 )
-def test_a_python_gets_a_compiler_and_its_own_headers(tmp_path, manager, python, command):
+def test_a_python_that_has_to_compile_gets_its_own_headers(tmp_path, manager, python, command):
     system = System(tmp_path, manager)
-    system.add_python(python, 14)
-    assert system.refusal("python", python).endswith(f"run: sudo {command}\n")
+    system.add_python(python, 14, machine="riscv64")
+    assert f"run: sudo {command}" in system.needs("--list", "python", python).stdout
 
 
 @pytest.mark.slow

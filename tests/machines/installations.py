@@ -6,6 +6,7 @@ from tests.machines.user import ANYBODY
 from tests.machines.watching import files_left, traces_in_the_running_system
 
 DAEMON = "systemctl show --property=MainPID --value smeg-node"
+CHANGE_A_SOURCE = "echo >>/root/smegmesh/smeg/commands/argument_limits.py"
 _KEPT = ("/etc/smegmesh/", "/var/lib/smegmesh/", "/var/lib/smeg-api/")
 _MODULES_WITHOUT_VALID_PYC = b"""
 import importlib.machinery, pathlib, sys
@@ -20,6 +21,10 @@ assert len(files) > 1000
 for file in files:
     Loader("module", str(file)).get_code("module")
 """
+
+
+def traces(machine: Machine) -> str:
+    return machine.run("find /opt /var/tmp -mindepth 1 -maxdepth 1 ! -name 'systemd-*'; md5sum /var/lib/dpkg/status")
 
 
 def check_files(machine: Machine, folder: str) -> None:

@@ -2,6 +2,7 @@
 
 import ast
 import configparser
+import fnmatch
 import io
 import os
 import re
@@ -21,7 +22,7 @@ from tests.machines.trees import PYTHON, layers
 
 TOP = Path(__file__).parents[2]
 BUILD_PACKAGES = ("make", "gcc", "libc6-dev", "python3-venv")
-"""The packages that `make install` and `make deb` need on a minimal Debian. Only smegmesh 1 needs the last."""
+"""The packages that a build needs on a minimal Debian. Only earlier releases need more than make."""
 COMMIT = os.environ.get("SMEG_COMMIT") or None
 """The commit that is tested instead of the working tree."""
 MAKE = "umask 077; cd /root/smegmesh; PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels make"
@@ -121,8 +122,8 @@ def wheels(release: int, commit: str | None = COMMIT) -> Path:
     """A folder with all that pip needs to install smegmesh on this release, for `PIP_FIND_LINKS`."""
     with tarfile.open(fileobj=io.BytesIO(source(commit))) as tar:
         python = PYTHON if ".python-version" in tar.getnames() else "python3"
-        locks = [f"{LOCKS}/{name}" for name in ("build-requirements.txt", "requirements.txt")]
-        if locks[0] in tar.getnames():
+        locks = sorted(fnmatch.filter(tar.getnames(), f"{LOCKS}/*requirements.txt"))
+        if f"{LOCKS}/build-requirements.txt" in locks:
             return _wheels(release, python, b"".join(tar.extractfile(each).read() for each in locks).decode())
         # A release without locks takes the newest packages.
         metadata = configparser.ConfigParser()

@@ -5,6 +5,7 @@ import pytest
 from tests.machines import packages
 from tests.machines.bed import Bed
 from tests.machines.index import serve_index, use_index
+from tests.machines.installations import traces
 from tests.machines.logins import BARE_WITH_SSH, PASSWORD, WITH_SSH, answer_to, at_terminal, boot_laptop, boot_server
 from tests.machines.machine import Machine
 from tests.machines.newer_version import NEWER, OBEYS_FAULT
@@ -23,10 +24,6 @@ chmod 755 /usr/bin/getconf
 def laptop(shared_bed: Bed) -> Machine:
     serve_index(shared_bed)
     return boot_laptop(shared_bed, packages.tar(NEWER, OBEYS_FAULT))
-
-
-def traces(machine: Machine) -> str:
-    return machine.run("find /opt /var/tmp -mindepth 1 -maxdepth 1 ! -name 'systemd-*'; md5sum /var/lib/dpkg/status")
 
 
 def test_a_system_of_32_bits_builds_the_sources_once_it_has_python_and_an_index(

@@ -10,7 +10,7 @@ from tests.machines.bed import Bed
 from tests.machines.index import serve_index, use_index
 from tests.machines.installations import check_files
 from tests.machines.machine import Machine
-from tests.machines.trees import NEW, PYTHON
+from tests.machines.trees import NEW, PYTHON, WITH_PYTHON
 from tests.machines.user import ANYBODY
 
 UPLOAD = "/srv/upload"
@@ -26,13 +26,13 @@ def receive_sources(machine: Machine, sources: bytes) -> None:
 
 
 def test_the_check_says_what_is_missing_and_changes_nothing(bed: Bed, tmp_path: Path) -> None:
-    (one,) = bed.boot("one", packages=[NEW])
+    (one,) = bed.boot("one", packages=[NEW, WITH_PYTHON])
     subprocess.run(["sh", PACKAGING / "sources.sh", "pack", tmp_path / SOURCES], cwd=packages.TOP, check=True)
     receive_sources(one, (tmp_path / SOURCES).read_bytes())
-    one.run(f"apt-get update; apt-get install -qq --no-install-recommends python3; mv {PYTHON} /srv/")
-    assert one.run(f"{SCRIPT} check").startswith("missing=Python 3.14 is not installed")
+    one.run(f"mv {PYTHON} /srv/")
+    assert one.run(f"{SCRIPT} check").startswith("will_install=ca-certificates\nwill_install=python3\n")
 
-    one.run(f"mv /srv/{Path(PYTHON).name} {PYTHON}")
+    one.run(f"apt-get update; mv /srv/{Path(PYTHON).name} {PYTHON}")
     use_index(one)
     before = one.changed_files()
     assert "Connection refused" in one.run(f"{SCRIPT} check | grep ^missing=")
@@ -40,7 +40,7 @@ def test_the_check_says_what_is_missing_and_changes_nothing(bed: Bed, tmp_path: 
     said = one.run(f"{SCRIPT} check")
     assert "missing=" not in said
     assert "compiles=no" in said
-    assert "will_install=gcc" in said
+    assert "gcc" not in said
     assert one.changed_files() == before
 
     # The Python of Debian and Ubuntu has neither pip nor certificates, and apt's lists are empty on a new machine.

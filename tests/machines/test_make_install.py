@@ -6,14 +6,12 @@ installed files.
 
 from tests.machines import packages
 from tests.machines.bed import Bed
-from tests.machines.installations import check_files, check_only_configuration_and_keys_are_left
+from tests.machines.installations import CHANGE_A_SOURCE, check_files, check_only_configuration_and_keys_are_left
 from tests.machines.packages import MAKE, MAKE_SECONDS
 from tests.machines.router import INTERNET, INTERNET_NAME
 from tests.machines.trees import BARE, PYTHON
 from tests.machines.user import form_mesh, install, ping, wait_until_all_reach_each_other
 from tests.machines.watching import no_ping_lost
-
-CHANGE_A_SOURCE = "echo >>/root/smegmesh/smeg/commands/argument_limits.py"
 
 
 def test_make_install_upgrades_without_loss_and_make_uninstall_leaves_only_configuration_and_keys(bed: Bed) -> None:

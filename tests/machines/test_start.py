@@ -1,4 +1,7 @@
-"""A user with sudo types the section *Start* of the README on new machines. `pytest -s` shows what she sees."""
+"""A user with sudo types the section *Start* of the README on new machines, which have neither Python nor a compiler.
+
+`pytest -s` shows what she sees.
+"""
 
 import json
 import re
@@ -11,10 +14,11 @@ from tests.api.remote_browsers import browser_on, open_in
 from tests.helpers.pasting import recipes, with_code
 from tests.machines import packages
 from tests.machines.bed import Bed, switch_on
+from tests.machines.channel import serve_channel, use_channel
 from tests.machines.index import serve_index, use_index
 from tests.machines.logins import NEW_WITH_SSH, add_alice, as_alice, at_terminal, boot_new_laptop, boot_server, timed
 from tests.machines.machine import Machine
-from tests.machines.user import PHONE, install, ping, scan, wait_until_all_reach_each_other
+from tests.machines.user import PHONE, install, ping, preinstall, scan, wait_until_all_reach_each_other
 
 SERVER = "203.0.113.9"
 """The address of the server in the README."""
@@ -29,11 +33,6 @@ table inet cloud {
   }
 }
 """
-
-
-def preinstall(machine: Machine, packages: str) -> None:
-    """As in an image of a cloud, apt has no lists afterwards."""
-    machine.run(f"apt-get update; apt-get install -y --no-install-recommends {packages}; rm -r /var/lib/apt/lists/*")
 
 
 def clone(machine: Machine) -> None:
@@ -52,18 +51,24 @@ def types(machine: Machine, block: str) -> str:
     return screen
 
 
+def connect_to_internet(bed: Bed, *machines: Machine) -> None:
+    serve_index(bed)
+    use_index(*machines)
+    serve_channel(bed.router)
+    use_channel(*machines)
+
+
 def new_laptop_and_server(bed: Bed) -> tuple[Machine, Machine]:
     laptop = boot_new_laptop(bed, NEW_WITH_SSH)
     web = boot_server(bed, laptop, "web", nat="cloud", packages=NEW_WITH_SSH)
-    serve_index(bed)
-    use_index(laptop, web)
+    connect_to_internet(bed, laptop, web)
     clone(laptop)
     return laptop, web
 
 
 def test_two_commands_on_a_laptop_lead_to_a_ping_of_a_server(bed: Bed) -> None:
     laptop, web = new_laptop_and_server(bed)
-    assert not web.succeeds("which python3 || which cc || which make || which nft")
+    assert not web.succeeds("which python3 || which make || which nft")
     block, *_ = recipes("README.md")["Start"]
 
     with timed("from the clone to the first ping"):
@@ -71,6 +76,9 @@ def test_two_commands_on_a_laptop_lead_to_a_ping_of_a_server(bed: Bed) -> None:
         laptop.run(ping(web))
     laptop.run(ping("web"))
     assert "has created the mesh home" in screen
+    assert screen.lower().count("fetching python 3.14") == 2
+    for machine in (laptop, web):
+        assert not machine.succeeds("which python3.14 || which cc")
     assert not {"port", "ports", "firewall", "problem:"} & set(screen.split())
     assert laptop.run("find /home/alice ! -user alice") == ""
     assert web.run("ls -A /opt; find /var/tmp -maxdepth 1 -name '*smegmesh*'").split() == INSTALLED
@@ -83,8 +91,7 @@ def test_two_commands_on_a_laptop_lead_to_a_ping_of_a_server(bed: Bed) -> None:
 
 def test_without_ssh_a_code_joins_two_machines(bed: Bed) -> None:
     one, two = bed.boot("one", "two", packages=NEW_WITH_SSH)
-    serve_index(bed)
-    use_index(one, two)
+    connect_to_internet(bed, one, two)
     for machine in (one, two):
         add_alice(machine)
         clone(machine)

@@ -20,21 +20,23 @@ BASE_PACKAGES = (
 _PYTHON_VERSION = (Path(__file__).parents[2] / ".python-version").read_text().strip()
 _PYTHON_PREFIX = f"/usr/local/python{_PYTHON_VERSION}"
 PYTHON = f"/usr/local/bin/python{_PYTHON_VERSION}"
-"""The Python for smegmesh, installed as the manual says. Debian's older one runs the tests' scripts, and smegmesh 1."""
+"""A Python 3.14 that the machine's owner has installed. Debian's older one runs the tests' scripts, and smegmesh 1."""
 WITHOUT_NFTABLES = "(without nftables)"
 """Among the packages of a machine: it has no nftables. Its apt has never been updated, and has one source, which is a
 local folder with nftables."""
 BARE = "(bare)"
 """The same, and the machine has neither a Python nor wireguard-go."""
 NEW = "(new)"
-"""Like `BARE`, but with `PYTHON`, and the local source also has all that a build of smegmesh installs on x86-64."""
+"""Like `BARE`, but the local source also has all that a build of smegmesh installs on x86-64. That is no compiler."""
+WITH_PYTHON = "(with Python)"
+"""Beside `BARE` or `NEW`: the machine has `PYTHON` all the same."""
 OFFERS_RESOLVED = "(offers systemd-resolved)"
 """Among the packages of a machine: the only source of its apt is a local folder with systemd-resolved, and with the
 packages that systemd-resolved recommends."""
 _NFTABLES = "nftables '?installed ?name(libnftables)'"
 _REMOVED = {WITHOUT_NFTABLES: _NFTABLES, BARE: f"'?installed ?name(python3)' {_NFTABLES} wireguard-go"}
 _REMOVED[NEW] = _REMOVED[BARE]
-_OFFERED = {NEW: "nftables make gcc libc6-dev python3 python3-venv wireguard-go"}
+_OFFERED = {NEW: "nftables make python3 python3-pip-whl ca-certificates wireguard-go"}
 _ALSO = {13: ("passwd",)}
 """Debian's installer always brings this package. On Debian 12 apt depends on it."""
 KEYRING = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
@@ -134,8 +136,9 @@ def python_layer() -> Path:
 def layers(release: int, packages: Iterable[str] = ()) -> str:
     """A Debian with these further packages, as the `lowerdir` of an overlay. Each set of packages has one layer."""
     names = sorted(set(packages))
-    debian = _debian_layers(release, names)
-    return debian if BARE in names else f"{python_layer()}:{debian}"
+    debian = _debian_layers(release, [name for name in names if name != WITH_PYTHON])
+    has_python = WITH_PYTHON in names or {BARE, NEW}.isdisjoint(names)
+    return f"{python_layer()}:{debian}" if has_python else debian
 
 
 def _debian_layers(release: int, names: list[str]) -> str:

@@ -62,3 +62,8 @@ def wait_until_all_reach_each_other(*machines: Machine) -> None:
 def scan(phone: Machine, file: str) -> None:
     phone.write("/etc/wireguard/wg0.conf", file)
     phone.run("systemctl restart wg-quick@wg0")
+
+
+def preinstall(machine: Machine, names: str) -> None:
+    """As in an image of a cloud, apt has no lists afterwards."""
+    machine.run(f"apt-get update; apt-get install -y --no-install-recommends {names}; rm -r /var/lib/apt/lists/*")

@@ -63,7 +63,8 @@ def test_a_check_that_breaks_is_no_permission_to_build(prepare):
 def test_a_failed_build_has_the_reason_and_the_hint_of_the_machine(prepare):
     with pytest.raises(LocalError, match="building smegmesh has failed: no such wheel") as raised:
         prepare(build="echo 'error: no such wheel' >&2; echo 'hint: get it' >&2; exit 1").deliver()
-    assert raised.value.problem.hint == "on that machine: get it"
+    assert raised.value.problem.hint.startswith("on that machine: get it; or ")
+    assert "--package" in raised.value.problem.hint
 
 
 def test_compiling_is_announced_and_each_step_is_shown_while_it_lasts(prepare, tmp_path):

@@ -37,11 +37,13 @@ class BuildStager:
         finally:
             self.discard(upload)
         if check.missing:
-            info = self._machine.info
             message = f"smegmesh cannot be built from its sources there: {'; '.join(check.missing)}"
-            advice = release_advice(info.processor, info.release_blockers)
-            raise LocalError("machine-unfit", message, f"correct that on the machine; {advice}")
+            raise LocalError("machine-unfit", message, self._with_release_advice())
         self._compiles = check.compiles
+
+    def _with_release_advice(self, hint: str = "") -> str:
+        info = self._machine.info
+        return f"{hint or 'correct that on the machine'}; {release_advice(info.processor, info.release_blockers)}"
 
     def deliver(self) -> str:
         """Upload, and build if necessary. Returns the folder for `RemoteMachine.install`. Raises `LocalError`."""
@@ -51,9 +53,20 @@ class BuildStager:
         if self._compiles:
             duration = f"up to {_COMPILE_HOURS} hours"
             self._progress(f"some Python packages have to be compiled there, which may take {duration}")
-        if self._build.is_sources:  # A build that fails deletes the upload.
-            self._machine.build(upload, _COMPILE_HOURS * 60 if self._compiles else _BUILD_MINUTES, self._progress)
+        if self._build.is_sources:
+            self._build_sources(upload)
         return upload
+
+    def _build_sources(self, upload: str) -> None:
+        """A build that fails deletes the upload."""
+        try:
+            self._machine.build(upload, _COMPILE_HOURS * 60 if self._compiles else _BUILD_MINUTES, self._progress)
+        except LocalError as error:
+            problem = error.problem
+            if problem.code != "build-failed":
+                raise
+            # On a machine without python3, only the build finds out that the network is missing.
+            raise LocalError(problem.code, problem.message, self._with_release_advice(problem.hint)) from error
 
     def discard(self, upload: str) -> None:
         """Delete an unused upload. A failure is only reported, so that it masks no earlier error."""

@@ -76,7 +76,7 @@ def plan(info: MachineInfo, builds: Builds) -> Outcome:
     if build.is_sources and old.self_contained and not builds.only_sources:
         message = "its installation has its own Python, and this machine has no such build for it"
         advice = release_advice(info.processor, info.release_blockers)
-        hint = f"give --from-source to build smegmesh there, with the Python of that system; {advice}"
+        hint = f"give --from-source to build smegmesh there; {advice}"
         raise LocalError("package-needed", message, hint)
     info.check_installable()
 

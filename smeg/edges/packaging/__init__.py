@@ -8,5 +8,5 @@
 3. `packages.py` packs the folder as a tar file, a .deb and an .rpm, and `signing.py` signs them.
 
 `from-source.sh` builds the same kind of folder around the machine's own Python, for `make install` and `make deb`.
-`install.sh` installs a folder of either kind.
+Where that is missing, `fetch_python.py` gets the locked one. `install.sh` installs a folder of either kind.
 """

@@ -1,8 +1,10 @@
 #!/bin/sh
-# Builds smegmesh around a Python of this machine, from the sources in which this script lies.
+# Builds smegmesh from the sources in which this script lies. It takes a Python of this machine, or else fetches the
+# locked one that a release bundles.
 #
 #   from-source.sh install BUILD PREFIX [PYTHON]  is `make install`
 #   from-source.sh deb BUILD [PYTHON]             is `make deb`
+#   from-source.sh python FOLDER                  fetches that Python for the other targets of the Makefile
 #   from-source.sh check                          prints what `build` would do, and what it lacks. It changes nothing
 #   from-source.sh build FOLDER                   builds FOLDER/smegmesh, as if a tar file had been unpacked there
 #
@@ -17,16 +19,32 @@ unset CDPATH
 cd "$(dirname "$0")/../../.."
 scripts=smeg/edges/packaging
 wireguard=.venv/bin/wireguard-go
+read -r python_version <.python-version
+# Room for the fetched Python, and for smegmesh while it is built and copied.
+fetching_megabytes=650
+has_fetched=no
 
+# fail MESSAGE [HINT]
 fail() {
   echo "error: $1" >&2
+  [ -z "${2-}" ] || echo "hint: $2" >&2
   exit 1
 }
 
-# Makes $work below the given folder, until this script ends.
+installer() { sh "$scripts/install.sh" "$@"; }
+
+clean_up() {
+  status=$?
+  rm -rf "$work"
+  [ $status = 0 ] || [ $has_fetched = no ] || installer delete-unused-pythons "$prefix.versions"
+}
+
+# Makes $work below the given folder, until this script ends. /tmp is often small, and some machines do not let
+# programs run there.
 make_work_folder() {
+  mkdir -p "$1"
   work=$(mktemp -d "$(readlink -f "$1")/.smegmesh-build.XXXXXX")
-  trap 'rm -rf "$work"' EXIT
+  trap clean_up EXIT
   trap 'exit 1' HUP INT PIPE TERM
   export TMPDIR="$work"
 }
@@ -57,9 +75,10 @@ require_visible_python() {
   exit 1
 }
 
-# need_python [PYTHON] sets $python. Without systemd, one in a home folder will do.
+# Prints the Python for `make install`, if there is one. Without systemd, one in a home folder will do.
+usable_python() { choose_python || [ -d /run/systemd/system ] || needs pythons | sed -n 1p; }
+
 need_python() {
-  python=${1:-$(choose_python || needs pythons | sed -n 1p)}
   needs python "$python"
   [ ! -d /run/systemd/system ] || require_visible_python
 }
@@ -75,19 +94,13 @@ need_programs() {
 pip() { "$folder/bin/python3" -I -m pip --quiet "$@"; }
 install_locked() { pip install --no-compile --require-hashes "$@" || fail "pip could not install the Python packages"; }
 
-# Builds $folder below the given folder. The environment is new each time, so no package of an earlier version stays.
-# It is not built in /tmp, which is often small, and where some machines do not let programs run.
+# Builds $folder in $work. The environment is new each time, so no package of an earlier version stays.
 build_folder() {
-  mkdir -p "$1"
-  make_work_folder "$1"
   folder=$work/smegmesh
   echo "Making an environment for $($python --version) ..."
   $python -m venv "$folder"
   echo "Fetching and installing the Python packages ..."
   install_locked -r "$scripts/locks/build-requirements.txt"
-  # immutables has no wheel. With build isolation, pip would compile it with the newest setuptools, which is not locked.
-  sed -n '/^immutables==/,/[^\\]$/p' "$scripts/locks/requirements.txt" >"$work/immutables.txt"
-  install_locked --no-build-isolation -r "$work/immutables.txt"
   install_locked -r "$scripts/locks/requirements.txt"
   echo "Building smegmesh ..."
   mkdir "$work/source"
@@ -105,7 +118,7 @@ has_built_folder() {
   folder=$build/folders/$(uname -m)/smegmesh
   [ -e "$folder/manifest" ] || return 1
   grep -qx "source=$(sh "$scripts/sources.sh" hash)" "$folder/manifest" && return
-  echo "note: $folder was built from other sources, so this machine's Python is used. \`make release\` renews it." >&2
+  echo "note: $folder was built from other sources, so smegmesh is built again. \`make release\` renews it." >&2
   return 1
 }
 
@@ -141,22 +154,91 @@ print([wheel for each in folders if each for wheel in glob.glob(each + "/pip-*.w
 errors() { grep . "$work/errors" | tail -n 3 | sed 's/<[^>]* object at [^>]*>[:,] //' | paste -s -d ' ' -; }
 
 check_index() {
-  make_work_folder /var/tmp
   status=0
   pip_path=$(find_pip 2>"$work/errors") || status=$?
   [ $status != 1 ] || echo "missing=$python has no pip, and apt cannot fetch pip: $(errors)"
   [ $status != 2 ] || echo "missing=pip needs the package ca-certificates, which is not installed"
   [ $status != 3 ] || echo "missing=$python has no pip to put into a virtual environment"
   [ $status = 0 ] || return 0
-  PYTHONPATH=$pip_path timeout 180 "$python" -BPs -m pip download --quiet --no-cache-dir --retries 1 --timeout 20 \
+  timeout 180 "$python" -IB "$pip_path/pip" download --quiet --no-cache-dir --retries 1 --timeout 20 \
     --dest "$work" --require-hashes -r "$scripts/locks/build-requirements.txt" >"$work/errors" 2>&1 || status=$?
   [ $status != 124 ] || echo "pip has not finished within three minutes" >>"$work/errors"
   [ $status = 0 ] || echo "missing=pip cannot fetch a package from the machine's package index: $(errors)"
 }
 
+# --- The locked Python
+
+# Sets $lock. Fails if the locked Python does not run on this machine, or python3 is too old for py-rattler.
+find_lock() {
+  facts=$(installer check)
+  lock=$scripts/locks/python-$(echo "$facts" | sed -n 's/^processor=//p').txt
+  [ -e "$lock" ] || return
+  if echo "$facts" | grep -q '^unfit_for_release='; then return 1; fi
+  ! command -v python3 >/dev/null || python3 -IBc 'import sys; sys.exit(sys.version_info < (3, 10))'
+}
+
+# The folder of the locked Python. Another lock gets another folder, so the previous version keeps its Python.
+locked_folder() { echo "$prefix.versions/python-$(sha256sum <"$lock" | cut -c -12)"; }
+locked_python() { echo "$(locked_folder)/bin/python$python_version"; }
+
+# need_fetching_programs [--list]
+need_fetching_programs() {
+  certificates=
+  [ "$(installer package-manager)" != apt-get ] || certificates=update-ca-certificates:ca-certificates
+  needs "$@" programs python3:python3 $certificates
+}
+
+install_rattler() {
+  python=python3
+  pip_path=$(find_pip) || { echo "python3 has no pip, and apt cannot fetch it" >&2 && return 1; }
+  python3 -IB "$pip_path/pip" install --quiet --no-cache-dir --no-compile --root-user-action=ignore --target "$work/rattler" \
+    --require-hashes --only-binary=:all: -r "$scripts/locks/fetch-requirements.txt"
+}
+
+# fetch_python TARGET makes $work/python, which has to be moved to TARGET.
+fetch_python() {
+  echo "Fetching Python $python_version from conda-forge into $1, because the system has none ..."
+  { need_fetching_programs && install_rattler &&
+    PYTHONPATH=$work/rattler python3 -Bs "$scripts/fetch_python.py" install "$lock" "$work/python" "$1"; } ||
+    fail "Python $python_version could not be fetched" "${offline_hint-}"
+  # Without a bundle of its own, this Python's pip trusts the same CAs as the system.
+  rm "$work/python/ssl/cert.pem"
+}
+
+# Sets $python to the locked one, which is fetched unless an installed version has it already.
+use_locked_python() {
+  if [ ! -d "$(locked_folder)" ]; then
+    problem=$(installer space-problems $fetching_megabytes "$work")
+    [ -z "$problem" ] || fail "$problem" "free some space, and try again"
+    fetch_python "$(locked_folder)"
+    # The daemon's user cannot write .pyc files.
+    "$work/python/bin/python3" -IB -m compileall -qf -j0 --invalidation-mode=checked-hash -x /site-packages/ \
+      -s "$work/python" "$work/python/lib/python$python_version"
+    has_fetched=yes
+    installer add-python "$work/python" "$(locked_folder)"
+  fi
+  python=$(locked_python)
+}
+
+check_fetching() {
+  installer space-problems $fetching_megabytes "$(dirname "$prefix")" | sed 's/^/missing=/'
+  absent=$(need_fetching_programs --list)
+  if [ -n "$absent" ]; then
+    # Until these are installed, nothing here can ask the index or the channel.
+    echo "$absent"
+    return
+  fi
+  python=python3
+  check_index
+  timeout --verbose 120 python3 -IB "$scripts/fetch_python.py" check "$lock" 2>"$work/errors" ||
+    echo "missing=Python $python_version is not installed, and fetching it fails: $(errors)"
+}
+
+# --- The commands
+
 # If the installed version has its own wireguard-go, the new version keeps that program: the system's is often slower.
 look_at_machine() {
-  survey=$(sh "$scripts/install.sh" check)
+  survey=$(installer check)
   prefix=$(echo "$survey" | sed -n 's/^prefix=//p')
   prefix=${prefix:-/opt/smegmesh}
   wireguard=$prefix/bin/wireguard-go
@@ -165,43 +247,66 @@ look_at_machine() {
 check() {
   look_at_machine
   echo "$survey" | sed -n '/^missing=/p'
+  make_work_folder /var/tmp
   if python=$(choose_python); then
-    echo "python=$(command -v "$python")"
     needs --list python "$python"
-    needs --list programs ip:iproute2
-    # The build goes on without wireguard-go.
-    need_wireguard --list | sed '/^missing=/d'
+    check_index
+  elif ! find_lock; then
+    echo "missing=$(needs no-python)"
+  elif [ -d "$(locked_folder)" ]; then
+    python=$(locked_python)
     check_index
   else
-    echo "missing=$(needs no-python)"
+    check_fetching
   fi
+  needs --list programs ip:iproute2
+  # The build goes on without wireguard-go.
+  need_wireguard --list | sed '/^missing=/d'
+}
+
+# Checks $python, or if that is empty, that the locked one can stand in.
+need_python_or_lock() { if [ -n "$python" ]; then need_python; else find_lock || fail "$(needs no-python)"; fi; }
+
+build_for_prefix() {
+  need_programs
+  make_work_folder "$(dirname "$prefix")"
+  [ -n "$python" ] || use_locked_python
+  build_folder
 }
 
 case $1 in
   install)
-    build=$2 prefix=$3
+    build=$2 prefix=${3%/}
+    offline_hint='without a network, install a tar file of `make release`, or send one with `smeg-cli add --package`'
     if [ -n "${4-}" ] || ! has_built_folder; then
-      need_python "${4-}"
-      sh "$scripts/install.sh" check-prefix --prefix "$prefix"
-      need_programs
-      build_folder "$(dirname "$prefix")"
+      python=${4:-$(usable_python)}
+      need_python_or_lock
+      installer check-prefix --prefix "$prefix"
+      build_for_prefix
     fi
     echo "Installing smegmesh in $prefix ..."
     sh "$folder/install" --prefix "$prefix"
     ;;
   deb)
-    need_python "${3-}"
+    python=${3:-$(choose_python || needs pythons | sed -n 1p)}
+    need_python
     require_visible_python
-    build_folder "$2"
+    make_work_folder "$2"
+    build_folder
     "$folder/bin/python3" -IB -m smeg.edges.packaging.packages "$2"
+    ;;
+  python)
+    find_lock || fail "$(needs no-python)"
+    make_work_folder "$(dirname "$2")"
+    fetch_python "$(readlink -f "$2")"
+    mv -T "$work/python" "$2"
     ;;
   check) check ;;
   build)
-    python=$(choose_python) || fail "$(needs no-python)"
     look_at_machine
-    needs python "$python"
-    need_programs
-    build_folder "$(dirname "$prefix")"
+    python=$(choose_python) || python=
+    need_python_or_lock
+    build_for_prefix
     mv -T "$folder" "$2/smegmesh"
     ;;
   *) echo "from-source.sh: unknown command: $1" >&2 && exit 2 ;;

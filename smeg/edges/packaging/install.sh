@@ -4,6 +4,7 @@
 #
 #   PREFIX                        a link to the version in use
 #   PREFIX.versions/VERSION-HASH  one folder for each version; its files never change
+#   PREFIX.versions/python-HASH   a Python that from-source.sh has fetched, for as long as a version links to it
 #   PREFIX.versions/previous      a link to the version before
 #   PREFIX.versions/go-back       a copy of this script for the timer, while an upgrade is not confirmed
 set -eu
@@ -225,6 +226,18 @@ copy_folder() {
   fi
 }
 
+# add_python FOLDER TARGET moves a fetched Python into $versions. The move may be a copy, so it gets its name last.
+add_python() {
+  [ ! -d "$2" ] || return 0
+  rm -rf "$versions/unfinished"
+  mkdir -p "$versions"
+  chown -hR 0:0 "$1"
+  chmod -R a-s,a+rX,go-w "$1"
+  mv -T "$1" "$versions/unfinished"
+  sync -f "$versions/unfinished"
+  mv -T "$versions/unfinished" "$2"
+}
+
 # set_link LINK TARGET replaces the link in one step.
 set_link() {
   ln -sfn "$2" "$1.new-link"
@@ -276,16 +289,35 @@ remove_public_links() {
   done
 }
 
+delete_unless_in_use() {
+  if [ -d "$1" ] && ! is_in_use "$1"; then
+    # A folder that is half deleted must not look complete.
+    rm -rf "$versions/unfinished"
+    mv "$1" "$versions/unfinished"
+    rm -rf "$versions/unfinished"
+  fi
+}
+
 # Deletes each version to which no link leads, and which no process uses.
 delete_unused_versions() {
   for folder in "$versions"/[0-9]*-*; do
     case $folder in "$(readlink "$prefix")" | "$(readlink "$versions/previous")") continue ;; esac
-    if [ -d "$folder" ] && ! is_in_use "$folder"; then
-      # A folder that is half deleted must not look like a version.
-      rm -rf "$versions/unfinished"
-      mv "$folder" "$versions/unfinished"
-      rm -rf "$versions/unfinished"
-    fi
+    delete_unless_in_use "$folder"
+  done
+  delete_unused_pythons
+}
+
+# is_linked_python FOLDER
+is_linked_python() {
+  for link in "$versions"/[0-9]*-*/bin/python3; do
+    case $(readlink "$link") in "$(readlink -f "$1")"/*) return 0 ;; esac
+  done
+  return 1
+}
+
+delete_unused_pythons() {
+  for folder in "$versions"/python-*; do
+    is_linked_python "$folder" || delete_unless_in_use "$folder"
   done
 }
 
@@ -635,9 +667,21 @@ main() {
   esac
 }
 
-# The first two forms are for needs.sh and package-names.sh. This script cannot use their code, as it is also sent alone.
+# All forms but the last are for the other scripts of the sources. This one cannot use their code, as it is also sent alone.
 case ${1-} in
   apt-install) shift && apt_install "$@" 3>&1 ;;
   package-manager) package_manager ;;
+  space-problems) needed_megabytes=$2 && space_problems "$3" ;;
+  add-python)
+    versions=${3%/*}
+    begin_changes
+    add_python "$2" "$3"
+    ;;
+  delete-unused-pythons)
+    versions=$2
+    begin_changes
+    delete_unused_pythons
+    [ ! -d "$versions" ] || [ -n "$(ls -A "$versions")" ] || rmdir "$versions"
+    ;;
   *) main "$@" ;;
 esac </dev/null

@@ -22,7 +22,12 @@ from smeg.edges.packaging.tools import (
 
 _HEADER = "# Written by `make renew-locks`.\n"
 _BUILD_REQUIREMENTS = LOCKS / "build-requirements.txt"
-"""The packages with which the Dockerfile and `make release` build Python packages from source."""
+"""The packages with which the Dockerfile and `make install` build smegmesh."""
+_FETCH_REQUIREMENTS = LOCKS / "fetch-requirements.txt"
+"""The packages with which the system's Python runs `fetch_python.py`."""
+_OLDEST_SYSTEM_PYTHON = "3.10"
+"""`find_lock` in from-source.sh refuses an older one."""
+_CHANNEL = "https://conda.anaconda.org/conda-forge"
 _GO = "1.27"
 _GVISOR = "gvisor.dev/gvisor"
 _WITHOUT_ICU = "pinned_packages: [icu<0]"
@@ -30,14 +35,13 @@ _WITHOUT_ICU = "pinned_packages: [icu<0]"
 
 
 def renew_locks(cache: Path) -> None:
-    compilers = [f"gcc_impl_{arch.conda}" for arch in ARCHITECTURES.values()]
-    sysroots = [f"sysroot_{arch.conda}={GLIBC}" for arch in ARCHITECTURES.values()]
-    _lock_conda(TOOLS_LOCK, BUILD_HOST, "go-nocgo", "llvm-tools", "setuptools", "uv", *compilers, *sysroots)
+    _lock_conda(TOOLS_LOCK, BUILD_HOST, "go-nocgo", "llvm-tools", "setuptools", "uv")
     for arch in ARCHITECTURES.values():
         _lock_conda(arch.lock, arch, "libgcc", "libstdcxx")
     tools = Tools(cache)
     _lock_python_packages(tools, REQUIREMENTS, required_packages())
     _lock_python_packages(tools, _BUILD_REQUIREMENTS, ["setuptools"])
+    _lock_python_packages(tools, _FETCH_REQUIREMENTS, ["py-rattler"], _OLDEST_SYSTEM_PYTHON)
     _lock_go(tools)
     _lock_wireguard(tools)
 
@@ -56,18 +60,19 @@ def _lock_conda(lock: Path, arch: Architecture, *packages: str) -> None:
         arguments = ["--dry-run", "--json", f"python={PYTHON}", *packages]
         environment = {"CONDA_OVERRIDE_GLIBC": GLIBC, "MAMBARC": str(settings)}
         plan = json.loads(conda_create(Path(work, "unused"), arch, *arguments, **environment))
-    lines = ["{name}=={version}={build}[sha256={sha256}]\n".format_map(each) for each in plan["actions"]["LINK"]]
-    lock.write_text(_HEADER + "".join(sorted(lines)))
+    # In this format a lock installs without the channel's index, which is larger than the packages.
+    lines = [f"{_CHANNEL}/{each['subdir']}/{each['fn']}#{each['sha256']}\n" for each in plan["actions"]["LINK"]]
+    lock.write_text(f"{_HEADER}@EXPLICIT\n{''.join(sorted(lines))}")
 
 
-def _lock_python_packages(tools: Tools, lock: Path, packages: list[str]) -> None:
+def _lock_python_packages(tools: Tools, lock: Path, packages: list[str], python: str = PYTHON) -> None:
     with TemporaryDirectory() as work:
         wanted = Path(work, "requirements.in")
         wanted.write_text("\n".join(packages))
         locked = Path(work, "requirements.txt")
         # uv lists the hashes of all files of a version. So pip can compile a package that has no wheel for a machine.
         options = ["--universal", "--generate-hashes", "--no-header", "--no-annotate"]
-        tools.pip("compile", wanted, *options, f"--python-version={PYTHON}", "--output-file", locked)
+        tools.pip("compile", wanted, *options, f"--python-version={python}", "--output-file", locked)
         lock.write_text(_HEADER + locked.read_text())
 
 

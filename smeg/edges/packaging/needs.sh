@@ -164,16 +164,16 @@ need_rust() {
   if [ $only_list = yes ]; then echo "missing=$problem"; else echo "$problem" >&2 && exit 1; fi
 }
 
-# pip compiles the packages that have no wheel: immutables, which takes seconds, and on CPUs other than x86-64 and arm64
-# also cffi, msgspec, PyNaCl, PyYAML and pyzmq. Nothing is installed until it is known that all tools can be had.
+# On CPUs other than x86-64 and arm64, pip compiles the packages that have no wheel, such as cffi, msgspec, PyNaCl, PyYAML
+# and pyzmq. Nothing is installed until it is known that all tools can be had.
 need_build_tools() {
   platform=$(python_platform) packages='' compiles=no
   # A Python without ensurepip would make an environment without pip.
   $python -c 'import ensurepip, venv' 2>/dev/null || packages=$(python_package)-venv
-  has_header stdio.h || packages="$packages gcc libc6-dev"
-  [ -e "$(python_says 'sysconfig.get_path("include")')/Python.h" ] || packages="$packages $(python_package)-dev"
   if [ "$platform" != x86_64 ] && [ "$platform" != aarch64 ]; then
     compiles=yes
+    has_header stdio.h || packages="$packages gcc libc6-dev"
+    [ -e "$(python_says 'sysconfig.get_path("include")')/Python.h" ] || packages="$packages $(python_package)-dev"
     packages="$packages $(absent_programs c++:g++ cmake:cmake make:make pkg-config:pkg-config)"
     has_header ffi.h || packages="$packages libffi-dev"
     has_header zmq.h || packages="$packages libzmq3-dev"

@@ -51,6 +51,7 @@ local_name() {
     openssh-client) _by_manager openssh-clients openssh openssh-clients ;;
     pkg-config) _by_manager pkgconf-pkg-config pkgconf pkg-config ;;
     procps) _by_manager procps-ng procps-ng procps ;;
+    python3) _by_manager python3 python python3 ;;
     python3.*-dev) _python_part "$1" devel devel ;;
     python3.*-venv) _python_part "$1" libs base ;;
   esac

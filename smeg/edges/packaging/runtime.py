@@ -1,7 +1,6 @@
 """Builds the bundled runtime of a release: Python, its shared libraries and packages, and the Go programs."""
 
 import re
-import shlex
 import shutil
 from functools import partial
 from pathlib import Path
@@ -35,12 +34,12 @@ def _build(tools: Tools, arch: Architecture, folder: Path) -> None:
         conda = Path(work, "conda")
         # conda embeds its prefix in the binaries, and OpenSSL loads its configuration and modules from there. So the
         # prefix must be a path that only root can write on any machine.
-        conda_create(conda, arch, "--no-deps", "--file", arch.lock, f"--relocate-prefix=/{INSTALL_DIR}")
+        conda_create(conda, arch, "--file", arch.lock, f"--relocate-prefix=/{INSTALL_DIR}")
         shutil.copytree(conda / _STDLIB, folder / _STDLIB, ignore=_UNUSED_STDLIB)
         (folder / "bin").mkdir()
         python = folder / "bin/python3"
         shutil.copy(conda / "bin/python3", python)
-        _install_packages(tools, arch, conda, folder)
+        _install_packages(tools, arch, folder)
         libraries = _copy_libraries(tools, conda, folder)
         tools.llvm("strip", "--strip-unneeded", python, *libraries, *folder.glob(f"{_STDLIB}/lib-dynload/*.so"))
         for name, source in (("wireguard-go", WIREGUARD), ("smeg-netstack", ".")):
@@ -54,24 +53,9 @@ def _build(tools: Tools, arch: Architecture, folder: Path) -> None:
     compile_modules(tools.python, folder, folder / _STDLIB)
 
 
-def _install_packages(tools: Tools, arch: Architecture, conda: Path, folder: Path) -> None:
-    """Install the locked wheels. immutables has none for this Python, so it is cross-compiled."""
+def _install_packages(tools: Tools, arch: Architecture, folder: Path) -> None:
     wheels = ["--only-binary=:all:", f"--python-platform={arch.name}-manylinux_{GLIBC.replace('.', '_')}"]
-    # Build isolation would fetch an unlocked setuptools, and uv's cache may have a wheel from another compiler.
-    compiled = ["--no-binary=immutables", "--no-build-isolation", "--no-cache"]
-    gcc = shlex.quote(str(tools.gcc(arch)))
-    cross_compiling = {
-        "CC": gcc,
-        "CFLAGS": shlex.join(["-O2", "-DNDEBUG", "-fno-strict-overflow", f"-I{conda}/include/python{PYTHON}"]),
-        "CPPFLAGS": "",
-        # conda's own specs add an RPATH into the folder of the tools.
-        "LDSHARED": f"{gcc} -shared -specs=builtin.specs",
-        "LDFLAGS": "-s",
-        "SETUPTOOLS_EXT_SUFFIX": f".cpython-{PYTHON.replace('.', '')}-{arch.name}-linux-gnu.so",
-        "_PYTHON_HOST_PLATFORM": f"linux-{arch.name}",
-    }
-    locked = ["--require-hashes", "-r", str(REQUIREMENTS)]
-    tools.pip("install", "--prefix", folder, *locked, *wheels, *compiled, **cross_compiling)
+    tools.pip("install", "--prefix", folder, "--require-hashes", "-r", REQUIREMENTS, *wheels)
 
 
 def _copy_libraries(tools: Tools, conda: Path, folder: Path) -> list[Path]:

@@ -1,4 +1,4 @@
-"""Provides the pinned build toolchain (Python, uv, Go, GCC, LLVM, nfpm), mostly from conda-forge via micromamba."""
+"""Provides the pinned build toolchain (Python, uv, Go, LLVM, nfpm), mostly from conda-forge via micromamba."""
 
 import fcntl
 import hashlib
@@ -67,7 +67,7 @@ class Tools:
             raise ClickException(f"the releases for all processors are built on {BUILD_HOST.name}")
         self._cache = cache.resolve()
         self.folder = self.cached(
-            "tools", [TOOLS_LOCK], lambda folder: conda_create(folder, BUILD_HOST, "--no-deps", "--file", TOOLS_LOCK)
+            "tools", [TOOLS_LOCK], lambda folder: conda_create(folder, BUILD_HOST, "--file", TOOLS_LOCK)
         )
         self.python = self.folder / "bin/python3"
 
@@ -88,10 +88,6 @@ class Tools:
     def llvm(self, program: str, *arguments: str | Path) -> str:
         """Run one of LLVM's binutils, which handle the binaries of all architectures."""
         return run(self.folder / f"bin/llvm-{program}", *arguments)
-
-    def gcc(self, arch: Architecture) -> Path:
-        """The C compiler whose output runs on `arch` with `GLIBC`."""
-        return self.folder / f"bin/{arch.name}-conda-linux-gnu-gcc"
 
     def go(self, *arguments: str | Path, **environment: str) -> str:
         return run(self.folder / "bin/go", *arguments, cwd=GO_MODULE, **_go_settings(BUILD_HOST), **environment)
