@@ -2,9 +2,10 @@
 
 Read-only commands are answered from the `StatusCache`, a cache of the other actors' latest states, so `status` works
 even while an actor is stuck. The Host actor verifies the answer to `why`; if it does not in time, a note says so.
-`exit-check` goes to `exit_check.py`, and slow answers to `slow_queries.py`. Every other command goes to the Node actor
-as a `Request`, and the `Reply` with the same request id goes back to the client. The device commands and questions of
-an admin on another machine take the same way, once the Mesh actor has authenticated them.
+`plan --without` asks the routing table, `exit-check` goes to `exit_check.py`, and slow answers to `slow_queries.py`.
+Every other command goes to the Node actor as a `Request`, and the `Reply` with the same request id goes back to the
+client. The device commands and questions of an admin on another machine take the same way, once the Mesh actor has
+authenticated them.
 
 This actor also logs events and the changes that commands make. It feeds systemd's watchdog, unless an actor is stuck.
 """
@@ -46,7 +47,7 @@ from smeg.commands.exits import EXIT_CHECK
 from smeg.commands.node import METRICS, DaemonPrivileges, MetricsText
 from smeg.commands.protocol import Command
 from smeg.commands.questions import QUESTIONS
-from smeg.commands.routes import WHY, Trace
+from smeg.commands.routes import PLAN, WHY, Trace
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.config.configuration import Config
 from smeg.documents.addresses import node_id
@@ -146,6 +147,9 @@ class ControlActor(Actor[Inbox, Outbox]):
                 if pending := self._forwarded_by_id.pop(message.request_id, None):
                     request = validate_arguments(CONNECTIONS, pending.command.arguments)
                     self._reply(pending.client, log_page(message.log, request))
+            case m.DryRunDone():
+                if pending := self._forwarded_by_id.pop(message.request.request_id, None):
+                    self._reply(pending.client, self._plan_after(message, pending.command))
             case m.MetricsAsked():
                 return [m.MetricsPage(self._metrics(now))]
             case m.Tick():
@@ -247,6 +251,10 @@ class ControlActor(Actor[Inbox, Outbox]):
             predicted = QUERIES[declared](query, arguments)
             request_id = self._await_reply(_Pending(pending.client, pending.command, now, predicted), schedule)
             return [m.RoutePredicted(request_id, predicted)]
+        elif declared is PLAN and arguments.get("without"):
+            view = self._cache.find(mesh)
+            failed = self._cache.other_nodes(arguments["without"])
+            return [m.DryRunAsked(self._await_reply(pending, schedule), view.id, failed)]
         elif declared is CONNECTIONS:
             return self._ask_for_connections(pending, arguments, schedule)
         elif declared in SLOW_QUERIES:
@@ -258,6 +266,12 @@ class ControlActor(Actor[Inbox, Outbox]):
                 validate_against_cache(query, arguments)
             return self._forward(pending.client, Command(declared.name, arguments), schedule)
         return []
+
+    def _plan_after(self, dry_run: m.DryRunDone, command: Command) -> Mapping[str, object] | Problem:
+        try:
+            return self._cache.plan_after(dry_run)
+        except Exception as failure:
+            return self._as_problem(failure, command)
 
     def _answer_later(self, pending: _Pending, compute: Callable[[], Mapping[str, object]], schedule: Schedule) -> None:
         """Raises `LocalError`."""

@@ -14,6 +14,7 @@ type Inbox = (
     | m.DnsServed
     | m.DomainsAccepted
     | m.DomainsApplied
+    | m.DryRunDone
     | m.EpochSeen
     | m.FactsChanged
     | m.FirstContact
@@ -33,9 +34,7 @@ type Inbox = (
     | m.MeshStopped
     | m.MetricsAsked
     | m.MetricsServed
-    | m.NetworksLost
     | m.OverloadChanged
-    | m.OwnCertificates
     | m.PathStates
     | m.PathsMeasured
     | m.PeerStatsRead
@@ -51,6 +50,7 @@ type Inbox = (
     | m.ResolvedAvoided
     | m.RoleReason
     | m.RoutesChanged
+    | m.RoutesDecided
     | m.ShortNamesDecided
     | m.SleptOrMoved
     | m.SupervisorReport
@@ -60,7 +60,14 @@ type Inbox = (
     | Direct[m.Tick]
 )
 type Outbox = (
-    m.ConnectionsAsked | m.ControlReady | m.MetricsPage | m.Request | m.RoutePredicted | m.SendMember | m.SendSealed
+    m.ConnectionsAsked
+    | m.ControlReady
+    | m.DryRunAsked
+    | m.MetricsPage
+    | m.Request
+    | m.RoutePredicted
+    | m.SendMember
+    | m.SendSealed
 )
 
 type Update = Inbox | m.AuthorityChanged | m.MembersChanged

@@ -87,6 +87,8 @@ class PathVector:
         self._meshes: dict[str, _OwnMesh] = {}
         self._mesh_prefixes: dict[IPv6Network, str] = {}
         self._states: dict[IPv6Network, _PrefixState] = {}
+        self.considered: dict[IPv6Network, tuple[CandidateRoute, ...]] = {}
+        """For each advertised prefix, the candidates of its last selection."""
         self._dirty: set[IPv6Network] = set()
         """The prefixes whose inputs have changed since the last `recompute`."""
         self._is_all_dirty = False
@@ -198,7 +200,13 @@ class PathVector:
 
     def _select(self, prefix: IPv6Network, state: _PrefixState, schedule: Schedule) -> None:
         """Choose the shortest routes to a prefix, under the feasibility condition at the top of this module."""
-        routes = _without_last_resorts(self.candidates(prefix), state.chosen)
+        candidates = self.candidates(prefix)
+        if candidates or self._advertisements(prefix):
+            self.considered[prefix] = tuple(candidates)
+        else:
+            self.considered.pop(prefix, None)
+
+        routes = _without_last_resorts(candidates, state.chosen)
         shortest = min((len(candidate.route.hops) for candidate in routes), default=None)
 
         # Only a node that others route through, now or by an advertisement from before its restart, can be in a loop.
@@ -324,9 +332,6 @@ class PathVector:
             cost = last_link + common if reaches_part else inf
             costs.append((cost, tie))
         return costs
-
-    def prefixes(self) -> list[IPv6Network]:
-        return sorted(self._advertised_prefixes())
 
     def chosen(self, prefix: IPv6Network) -> tuple[CandidateRoute, ...]:
         """The routes to a prefix that are used; none if it cannot be reached. Each part of the prefix has only one

@@ -2,7 +2,6 @@
 
 from typing import Any
 
-from actors.control.reports.routes.forecast import forecast_routes
 from actors.control.reports.routes.route_reports import RouteReports
 from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.why.trace import Tracer
@@ -28,7 +27,6 @@ def views(world: Meshes, daemon: Daemon) -> dict[str, MeshView]:
             m.MeshStarted(mesh.id, label, "", "smeg0"),
             *facts.with_new_parts(None),
             m.LivenessChanged(mesh.id, None, dead),
-            m.OwnCertificates(mesh.id, tuple(daemon.credentials[mesh.id].certificates)),
             *(each for each in (daemon.routes.get(mesh.id), daemon.advertisements.get(mesh.id)) if each is not None),
         ]
         for message in snapshots:
@@ -38,8 +36,7 @@ def views(world: Meshes, daemon: Daemon) -> dict[str, MeshView]:
 
 def reports(world: Meshes, label: str, policy: RoutePolicy = PLAIN) -> RouteReports:
     daemon = world.daemons[label]
-    known = views(world, daemon)
-    return RouteReports(daemon.key, known, forecast_routes(daemon.key, policy, known, (), WALL), WALL)
+    return RouteReports(daemon.key, views(world, daemon), daemon.table.decisions(), policy, WALL)
 
 
 def why(world: Meshes, label: str, destination: str, policy: RoutePolicy = PLAIN) -> dict[str, Any]:

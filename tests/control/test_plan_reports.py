@@ -3,11 +3,12 @@ that the change would cause."""
 
 import pytest
 
-from actors.control.reports.status_cache import StatusCache
-from scenarios.simulated.simulation import World
+from actors.runtime.address import ActorKind
+from scenarios.simulated.simulation import Host, World
+from smeg import messages as m
 from smeg.documents.keys import wireguard_text
 from smeg.errors import LocalError
-from tests.control.fed_dashboard import OTHERS, WALL, FedDashboard
+from tests.control.fed_dashboard import OTHERS, FedDashboard
 
 
 @pytest.fixture(scope="module")
@@ -18,16 +19,21 @@ def world() -> World:
     world.start()
     world.form()
     assert world.run(30.0, lambda: all(set(host.members("demo").values()) == {"alive"} for host in world.hosts))
-    assert world.run(30.0, lambda: all(len(plan(host.dashboard)["peers"]) == 3 for host in world.hosts))
+    assert world.run(30.0, lambda: all(len(plan(host)["peers"]) == 3 for host in world.hosts))
     return world
 
 
-def plan(dashboard: StatusCache, *without: str) -> dict[str, list[dict[str, object]]]:
-    return dashboard.plan("demo", without, 0)
+def plan(host: Host, *without: str) -> dict[str, list[dict[str, object]]]:
+    cache = host.dashboard
+    if not without:
+        return cache.plan("demo")
+    (table,) = [actor for actor in host.runtime.actors if actor.kind is ActorKind.ROUTING]
+    (done,) = table.handle(m.DryRunAsked(1, cache.find("demo").id, cache.other_nodes(without)), table.runtime.now())
+    return cache.plan_after(done)
 
 
 def test_an_applied_plan_has_no_changes(world: World) -> None:
-    assert plan(world.hosts[0].dashboard)["changes"] == []
+    assert plan(world.hosts[0])["changes"] == []
 
 
 @pytest.mark.slow
@@ -40,21 +46,21 @@ def test_devices_and_ipv4_addresses_are_not_pending_removals() -> None:
     first.ask("set-ipv4", mesh="demo", everybody=True)
     first.ask("add-device", mesh="demo", name="phone", wireguard=wireguard_text(b"p" * 32))
     world.run(10.0)
-    assert [len(peer["allowed_ips"]) for peer in plan(first.dashboard)["peers"] if peer["name"]] == [2, 2]
-    assert len(plan(first.dashboard)["peers"]) == 3
-    assert [plan(host.dashboard)["changes"] for host in world.hosts] == [[], [], []]
-    changes = plan(first.dashboard, "host2")["changes"]
+    assert [len(peer["allowed_ips"]) for peer in plan(first)["peers"] if peer["name"]] == [2, 2]
+    assert len(plan(first)["peers"]) == 3
+    assert [plan(host)["changes"] for host in world.hosts] == [[], [], []]
+    changes = plan(first, "host2")["changes"]
     assert [(change["operation"], change["subject"]) for change in changes] == [("remove-peer", "host2")]
 
 
 def test_a_path_through_another_member_is_not_a_pending_change() -> None:
     fed = FedDashboard()
     fed.change(hops={OTHERS[0].key: OTHERS[1].key})
-    assert fed.dashboard.plan("home", (), WALL)["changes"] == []
+    assert fed.dashboard.plan("home")["changes"] == []
 
 
 def test_without_a_node_its_tunnel_and_its_address_are_removed(world: World) -> None:
-    changes = plan(world.hosts[0].dashboard, "host2")["changes"]
+    changes = plan(world.hosts[0], "host2")["changes"]
     assert [(change["operation"], change["subject"]) for change in changes] == [("remove-peer", "host2")]
     loses = changes[0]["loses"]
     assert isinstance(loses, list)
@@ -62,9 +68,9 @@ def test_without_a_node_its_tunnel_and_its_address_are_removed(world: World) -> 
 
 
 def test_a_hypothetical_changes_nothing(world: World) -> None:
-    before = plan(world.hosts[0].dashboard)
-    plan(world.hosts[0].dashboard, "host2", "host3")
-    assert plan(world.hosts[0].dashboard) == before
+    before = plan(world.hosts[0])
+    plan(world.hosts[0], "host2", "host3")
+    assert plan(world.hosts[0]) == before
 
 
 @pytest.mark.parametrize(
@@ -73,5 +79,5 @@ def test_a_hypothetical_changes_nothing(world: World) -> None:
 )
 def test_without_needs_other_members_that_exist(world: World, without: object, code: str) -> None:
     with pytest.raises(LocalError) as caught:
-        world.hosts[0].dashboard.plan("demo", without, 0)
+        plan(world.hosts[0], *without)
     assert caught.value.problem.code == code

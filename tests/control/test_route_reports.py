@@ -8,7 +8,6 @@ import pytest
 from actors.control.reports.members.rows import own_advertisements
 from actors.control.reports.routes.duplicate_subnets import duplicate_subnet_notes
 from actors.control.reports.routes.exits import exit_status
-from actors.control.reports.routes.forecast import forecast_routes
 from actors.control.reports.why.trace import Tracer
 from smeg import messages as m
 from smeg.documents.addresses import node_id, overlay_prefix
@@ -17,7 +16,7 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
 from tests.control.route_views import reports, views, why
-from tests.helpers.builders import WALL, grant
+from tests.helpers.builders import grant
 from tests.routing_table.routed_meshes import BRIDGE, Meshes, chain
 
 LAN = IPv6Network("2001:db8:1::/48")
@@ -237,16 +236,17 @@ def test_routes_lists_each_route_and_marks_the_chosen_ones() -> None:
     ]
 
 
-def test_a_forecast_without_a_bridge_shows_its_replacement() -> None:
+def test_a_bridge_whose_host_was_shut_down_is_no_candidate() -> None:
+    """Only the routing table knows that it has given up this next hop, which is not pruned yet."""
     world = chain()
-    second = world.add("ab2", "ab", BRIDGE)
+    world.add("ab2", "ab", BRIDGE)
     world.settle()
-    one = world.daemons["one"]
-    mesh = world["a"].id
-    routes = (
-        forecast_routes(one.key, RoutePolicy(), views(world, one), {world.daemons["ab"].key}, WALL).routes[mesh].routes
-    )
-    assert {route.via for route in routes} == {second.key}
+    table, mesh, bridge = world.daemons["one"].table, world["a"].id, frozenset({world.daemons["ab"].key})
+    table.handle(m.LivenessChanged(mesh, None, frozenset(), down=bridge), world.now)
+    table.handle(m.TunnelsPolled(mesh, {}, silent_through_relay=bridge), world.now)
+    table.settle(world.now)
+    rows = [row for row in reports(world, "one").routes(None)["routes"] if row["path"] == ["a", "b"]]
+    assert [(row["via"], row["rule"]) for row in rows] == [("ab2", "the only route")]
 
 
 def test_every_exit_with_a_shard_of_the_default_route_is_chosen() -> None:
@@ -274,7 +274,7 @@ def test_an_own_offer_is_active_only_while_it_is_advertised() -> None:
     assert offers == [{"network": "::/0", "active": True}, {"network": "2001:db8::/64", "active": False}]
 
 
-def test_an_installed_route_is_chosen_although_a_shorter_one_is_forecast() -> None:
+def test_an_installed_route_is_chosen_although_there_is_a_shorter_one() -> None:
     world = chain()
     world.add("abc", "ac", BRIDGE)
     world.settle()

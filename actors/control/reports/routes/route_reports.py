@@ -1,8 +1,8 @@
 """Lists the advertised routes for `smeg-cli routes`: which are in use, and why those were chosen.
 
-The reasons come from a dry run of route selection (`Forecast`), and the routes in use from the daemon's snapshots,
-which win if the two differ. In a row, `path` lists the meshes that a route crosses, `parts` the prefixes that are
-installed for it, and `rule` the reason in words. `offers` are this node's own advertisements.
+The routing table has reported both the candidates (`RoutesDecided`) and the routes in use (`RoutesChanged`). In a row,
+`path` lists the meshes that a route crosses, `parts` the prefixes that are installed for it, and `rule` the reason in
+words. `offers` are this node's own advertisements.
 """
 
 from collections.abc import Iterable, Mapping
@@ -10,8 +10,8 @@ from ipaddress import IPv6Network
 
 from msgspec import Struct, field
 
-from actors.control.reports.routes.forecast import Forecast
 from actors.control.reports.shared.mesh_view import MeshView
+from smeg import messages as m
 from smeg.commands.routes import OfferRow, RouteList, RouteRow
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import node_id, overlay_prefix
@@ -20,6 +20,7 @@ from smeg.documents.records import Route
 from smeg.model.routes.advertised_routes import AdvertisedRoute, Hop
 from smeg.model.routes.candidate_routes import CandidateRoute
 from smeg.model.routes.problems import GUESTS_DO_NOT_BRIDGE
+from smeg.model.routes.route_policy import RoutePolicy
 
 Views = Mapping[str, MeshView]
 
@@ -28,7 +29,8 @@ class RouteReports(Struct, frozen=True):
     own: NodeKey
     views: Views
     """By mesh id."""
-    forecast: Forecast
+    decided: m.RoutesDecided
+    policy: RoutePolicy
     wall: int
     """Unix time."""
     _routes_by_prefix: dict[str, dict[IPv6Network, list[Route]]] = field(default_factory=dict)
@@ -38,7 +40,7 @@ class RouteReports(Struct, frozen=True):
         """A row for each route that members advertise, and for each prefix that this node advertises itself."""
         views = [only] if only is not None else list(self.views.values())
         rows = [self._own_mesh_row(view) for view in views]
-        for prefix in self.forecast.table.path_vector.prefixes():
+        for prefix in sorted(self.decided.candidates):
             candidates = self.ranked(prefix)
             listed = (each for each in candidates if only is None or each.mesh == only.id)
             rows += [self._candidate_row(prefix, each, candidates) for each in listed]
@@ -48,7 +50,7 @@ class RouteReports(Struct, frozen=True):
 
     def _own_mesh_row(self, view: MeshView) -> RouteRow:
         rule = "this node is in the mesh"
-        if self.forecast.table.is_barred_from_bridging(view.id):
+        if self.unused_in(view).is_barred_from_bridging:
             rule += f" as a guest, and {GUESTS_DO_NOT_BRIDGE}"
         return {
             "mesh": view.name,
@@ -71,7 +73,7 @@ class RouteReports(Struct, frozen=True):
         return {**self._row(view, prefix, candidate.route, state, rule), "parts": [str(each) for each in installed]}
 
     def _ignored_rows(self, view: MeshView) -> Iterable[RouteRow]:
-        for advertisement, reason in self.forecast.table.routed(view.id).received.ignored():
+        for advertisement, reason in self.unused_in(view).ignored:
             yield self._row(view, advertisement.prefix, advertisement.routes[0], "ignored", reason)
 
     def _row(self, view: MeshView, prefix: IPv6Network, route: AdvertisedRoute, state: str, rule: str) -> RouteRow:
@@ -106,9 +108,13 @@ class RouteReports(Struct, frozen=True):
             behind = "" if hops[0].mesh else f"behind {hops[0].name}"
             yield {"mesh": view.name, "prefix": str(prefix), "path": meshes, "behind": behind}
 
+    def unused_in(self, view: MeshView) -> m.UnusedOffers:
+        return self.decided.unused.get(view.id, m.UnusedOffers())
+
     def ranked(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All routes to a prefix, the shorter ones first, then by mesh and member."""
-        found = self.forecast.table.path_vector.candidates(prefix)
+        # The routing table may not know yet that a mesh has stopped.
+        found = (each for each in self.decided.candidates.get(prefix, ()) if each.mesh in self.views)
         return sorted(found, key=lambda candidate: (len(candidate.route.hops), candidate.mesh, candidate.via))
 
     def _installed_routes(self, view: MeshView, prefix: IPv6Network) -> list[Route]:
@@ -119,7 +125,7 @@ class RouteReports(Struct, frozen=True):
 
     def _by_prefix(self, routes: Iterable[Route]) -> dict[IPv6Network, list[Route]]:
         """Group the routes by the longest advertised prefix that contains them."""
-        advertised = set(self.forecast.table.path_vector.prefixes())
+        advertised = self.decided.candidates.keys()
         lengths = sorted({prefix.prefixlen for prefix in advertised}, reverse=True)
         found: dict[IPv6Network, list[Route]] = {}
         for route in routes:

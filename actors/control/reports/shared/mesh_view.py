@@ -71,7 +71,6 @@ class MeshView(Struct):
     """The key prefixes of the members whose time of failure was observed, and is not just an upper bound."""
     snapshot: m.FactsChanged | None = None
     """The newest `MeshFacts`, together with the admins' certificates (`authority`)."""
-    own_certificates: m.OwnCertificates | None = None
     digest: bytes = b""
     """The root digest of this node's replica."""
     comparison: m.ReplicasCompared | None = None
@@ -150,8 +149,6 @@ class MeshView(Struct):
             case m.FactsChanged():
                 self.snapshot = message
                 self.admin_count = len({admin.key for admin in message.authority.admins})
-            case m.OwnCertificates():
-                self.own_certificates = message
             case m.AdvertisementsChanged():
                 self.advertisements = message
             case m.RoutesChanged():

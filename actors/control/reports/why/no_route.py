@@ -23,7 +23,7 @@ def is_on_internet(address: Address) -> bool:
 
 def why_unrouted(routes: RouteReports, to: Address) -> str:
     """The most specific reason, in words. A member withholds a route that it is configured to advertise but cannot
-    serve now. `routes.forecast` is a dry run of route selection, and `view.table` has a mesh's members by key."""
+    serve now. `view.table` has a mesh's members by key."""
     views = routes.views.values()
     as_ipv6 = IPv6Address(f"::ffff:{to}") if isinstance(to, IPv4Address) else to
     if reason := why_withheld(views, as_ipv6):
@@ -43,7 +43,7 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
                 return f"nobody in {view.name} has the address {to}"
         return f"no member shares a subnet that contains {to}; see `smeg-cli shares`"
 
-    containing = [prefix for prefix in routes.forecast.table.path_vector.prefixes() if to in prefix]
+    containing = [prefix for prefix in routes.decided.candidates if to in prefix]
     if containing:
         longest = max(containing, key=lambda prefix: prefix.prefixlen)
         return f"{longest} is advertised, but there is no usable route to it now"
@@ -60,11 +60,11 @@ def why_unserved(report: ServiceReport) -> str:
 
 def _why_unused(routes: RouteReports, router: SubnetRouter, to: Address) -> str:
     view = router.view
-    if routes.forecast.table.routed(view.id).closed.includes(router.prefix_with(to)):
+    if router.prefix_with(to) in routes.unused_in(view).closed_subnets:
         return CLOSED_TO_GUEST
     if router.is_pruned:
         return pruned_reason(view, router.node)
-    if not routes.forecast.policy.of(view.id, view.name).imports.permits(router.prefix_with(to)):
+    if not routes.policy.of(view.id, view.name).imports.permits(router.prefix_with(to)):
         return "importRoutes of this node declines it"
     return "there is no usable route to it now"
 
@@ -82,7 +82,7 @@ def _why_offline(view: MeshView, to: Address) -> str:
 
 
 def _why_ignored(routes: RouteReports, view: MeshView, to: Address) -> str:
-    for advertisement, reason in routes.forecast.table.routed(view.id).received.ignored():
+    for advertisement, reason in routes.unused_in(view).ignored:
         if to in advertisement.prefix:
             name = view.display_name(advertisement.routes[0].hops[-1].node)
             return f"{name} advertises {advertisement.prefix}, but {reason}"
@@ -101,7 +101,7 @@ def _why_no_exit(routes: RouteReports, to: Address) -> str:
             if is_other_member and DEFAULT_ROUTE in advertised(annexes):
                 exits.append((view, key))
 
-    if routes.forecast.policy.uses_exit:
+    if routes.policy.uses_exit:
         pruned = [f"; {pruned_reason(view, key)}" for view, key in exits if key in view.pruned]
         reasons = "".join(pruned[:MAX_NAMED])
         return f"this node is set to use an exit node, but has none for IPv{to.version} now{reasons}"

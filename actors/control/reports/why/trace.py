@@ -3,7 +3,7 @@
 Within a mesh, the hops follow the path to a member (`actors/control/reports/paths/path_reports.py`). Beyond it they
 follow a route (`actors/control/reports/routes/route_reports.py`). No packet is sent: this is the intended path, which
 `actors/host/edges/trace_check.py` compares with the kernel's route lookup. In a `MeshView`, `plan` is the WireGuard
-configuration, and `table` has the members by key. The `forecast` is a dry run of route selection.
+configuration, and `table` has the members by key.
 """
 
 from collections.abc import Iterable, Iterator
@@ -92,7 +92,7 @@ class Tracer:
 
     def _is_for_exit(self, to: Address) -> bool:
         """Whether this node is set to use an exit node, and no mesh or more specific route takes this address."""
-        if not self._routes.forecast.policy.uses_exit or not is_on_internet(to):
+        if not self._routes.policy.uses_exit or not is_on_internet(to):
             return False
         if any(to in view.facts.network or to in overlay_prefix(view.id) for view in self._views.values()):
             return False
@@ -109,12 +109,12 @@ class Tracer:
 
     def _excepted_network(self, to: Address) -> Network | None:
         """The network of `exit use --except` because of which packets to this address leave directly."""
-        networks = self._routes.forecast.policy.exit_exceptions.networks
+        networks = self._routes.policy.exit_exceptions.networks
         network = next((each for each in networks if to in each), None)
         return network if network is not None and self._is_for_exit(to) else None
 
     def _excepted_user_notes(self, to: Address) -> Iterator[str]:
-        users = self._routes.forecast.policy.exit_exceptions.users
+        users = self._routes.policy.exit_exceptions.users
         if users and self._is_for_exit(to) and self._excepted_network(to) is None:
             names = first_few(f"{USER_PREFIX}{user}" for user in users)
             yield f"packets of {names} bypass the exit node, and leave directly"
@@ -137,7 +137,7 @@ class Tracer:
 
     def _exit_denial(self, to: Address) -> Problem | None:
         """Why the access rules leave this node without an exit node for this address, if they do."""
-        denials = present_denials(self._views.values(), self._own, self._routes.forecast.policy, needs_dns=False)
+        denials = present_denials(self._views.values(), self._own, self._routes.policy, needs_dns=False)
         return next(iter(denials.values())) if denials and self._is_for_exit(to) else None
 
     def _own_and_device_ipv4(self, view: MeshView) -> dict[IPv6Address, IPv4Address]:
@@ -414,8 +414,7 @@ class Tracer:
         self, view: MeshView, route: Route, to: IPv6Address
     ) -> tuple[CandidateRoute | None, list[CandidateRoute]]:
         """The advertisement from which an installed route was chosen, and all advertisements of the same prefix."""
-        prefixes = self._routes.forecast.table.path_vector.prefixes()
-        longest_first = sorted(prefixes, key=lambda prefix: -prefix.prefixlen)
+        longest_first = sorted(self._routes.decided.candidates, key=lambda prefix: -prefix.prefixlen)
         for prefix in longest_first:
             if prefix == DEFAULT_ROUTE or route.prefix.subnet_of(prefix):
                 candidates = self._routes.ranked(prefix)
