@@ -146,11 +146,12 @@ mutants: .venv/installed-mutants
 check: lint
 	@paths=$$($(bin)/python -m tests.nearest_tests) && echo "tests:" $$paths && $(pytest) $(cheap) $$paths
 
-## Check style, types and the direction of imports.
+## Check style, types, the actors' mailboxes and the direction of imports.
 lint: .venv/installed-dev
 	$(bin)/ruff check
 	$(bin)/ruff format --check --quiet
 	$(bin)/mypy
+	$(bin)/python -m tests.actors.mailboxes
 	@$(bin)/python -m tests.released.examples
 	$(bin)/mypy build/examples
 	$(bin)/lint-imports

@@ -1,6 +1,7 @@
 """Writes the generated parts of the manual from the code: `python -m tests.generated_pages`.
 
-Each page has one generated part between two marks. The text around it is written by hand.
+Each page has one generated part between two marks. The text around it is written by hand. The picture of the actors is
+generated whole.
 """
 
 import textwrap
@@ -20,6 +21,7 @@ from smeg.config.keys import KEYS
 from smeg.edges.disk import state_files
 from smeg.problems.catalogue import BY_SUBJECT
 from smeg.sso.main import main as sso
+from tests.actors import picture
 
 FOLDER = Path(__file__).parents[1] / "docs/reference"
 COMMAND = "python -m tests.generated_pages"
@@ -103,3 +105,4 @@ def current_text(page: str) -> str:
 if __name__ == "__main__":
     for page in PARTS:
         (FOLDER / page).write_text(current_text(page))
+    picture.FILE.write_text(picture.current_picture())

@@ -7,9 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from actors.runtime.address import ActorKind
-from actors.runtime.wiring import BY_CHANNEL, LISTENERS
-
 ROOT = Path(__file__).parents[1]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 FENCED = re.compile(r"^```.*?^```", re.MULTILINE | re.DOTALL)
@@ -19,7 +16,6 @@ FILE = re.compile(r"(?<![\w/*.-])[\w/*.-]+\.py\b")
 MODULE = re.compile(r"(?<![\w./-])(?:smeg|actors|scenarios)(?:\.[a-z_]+)+")
 PAGE = re.compile(r"\b(?:start|guides|reference|internals)/[a-z-]+\.md")
 TEST = re.compile(r"test_\w+")
-MESSAGE = re.compile(r"`([A-Z]\w+)`")
 
 every_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 
@@ -88,23 +84,6 @@ FOLDERS = sorted(path.parent for top in ("smeg", "actors", "scenarios") for path
 def test_every_file_that_the_story_of_a_folder_names_exists(folder: Path) -> None:
     named = FILE.findall(story_of(folder))
     assert [name for name in named if not (folder / name).exists() and not (ROOT / name).exists()] == []
-
-
-ACTORS = sorted(path.parent for path in ROOT.glob("actors/*/actor.py"))
-RECEIVERS = {message.__name__: set(kinds) for message, kinds in LISTENERS.items()}
-RECEIVERS["Received"] = set(BY_CHANNEL.values())
-
-
-@pytest.mark.parametrize("folder", ACTORS, ids=lambda folder: folder.name)
-def test_an_actor_receives_and_sends_the_messages_that_its_story_names(folder: Path) -> None:
-    items = dict(re.findall(r"^- ([\w ]+): (.+(?:\n  .+)*)", story_of(folder), re.MULTILINE))
-    assert list(items) == ["Owns", "Receives", "Sends", "Read first"]
-
-    files = [*folder.rglob("*.py"), *(ROOT / "smeg" / folder.name).rglob("*.py")]
-    source = "\n".join(file.read_text() for file in files)
-    kinds = {ActorKind[name] for name in re.findall(r"^    kind = ActorKind\.(\w+)", source, re.MULTILINE)}
-    assert [name for name in MESSAGE.findall(items["Receives"]) if not kinds & RECEIVERS[name]] == []
-    assert [name for name in MESSAGE.findall(items["Sends"]) if name not in RECEIVERS or f"{name}(" not in source] == []
 
 
 @pytest.mark.slow

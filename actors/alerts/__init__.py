@@ -1,8 +1,6 @@
 """Decides when this node tells a webhook that a member is offline or back. Nothing of this is gossiped.
 
 - Owns: the timers of outages, the alerts that are still to be posted, and the connections to webhooks.
-- Receives: `LivenessChanged`, `FactsChanged`, `IsolationChanged`, `SleptOrMoved`, and the `notify` commands.
-- Sends: only the `Reply` to a command.
 - Read first: `mesh_alerts.py`.
 
 When a machine loses power:

@@ -1,9 +1,6 @@
 """Serves the control socket, at which every command arrives, and answers the read-only ones itself.
 
 - Owns: the control socket, and a cache of the other actors' states, which is everything that `status` shows.
-- Receives: most states, such as `FactsChanged`, `LivenessChanged`, `RoutesChanged` and `ProblemsChanged`; `Reply`;
-  `AdminRequest` from an admin on another machine; `MetricsAsked`.
-- Sends: a `Request` for each command that another actor executes, `RoutePredicted`, `MetricsPage`, and `ControlReady`.
 - Read first: `actor.py`.
 
 `reports/` builds the responses from the cache, and `stuck_actors.py` detects an actor that hangs.

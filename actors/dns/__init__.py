@@ -1,8 +1,6 @@
 """Resolves the names of members, with four optional actors that each keep a copy of the zone (`smeg/dns/`).
 
 - Owns: the DNS listeners, the registration with systemd-resolved, and the members' lines in `/etc/hosts`.
-- Receives: `FactsChanged`, `LivenessChanged`, `RoutesChanged` and `DomainsAccepted`, from which the zone follows.
-- Sends: `DnsServed`, `ExitDnsServed` and `ShortNamesDecided`; `ExitDegraded` if no upstream server works.
 - Read first: `actor.py`.
 
 `actor.py` is the host's DNS server, and `hosts_actor.py` writes `/etc/hosts` instead (`hosts_file.py`). `exit_actor.py`

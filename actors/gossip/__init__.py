@@ -1,10 +1,6 @@
 """Carries the other actors' messages between nodes, for all meshes.
 
 - Owns: the gossip port, the connections to other nodes, and the heartbeats' UDP sockets.
-- Receives: `SendMember`, `Spread`, `SendNonMember` and `Dial`; `MembersChanged`, which says whose keys may connect;
-  `LivenessChanged`, which ends the dial backoff of members that are back.
-- Sends: `Received` to the actor of the message's channel; `HeartbeatsReceived`, `LinkFailed`, `RttsMeasured`,
-  `AddressesFound` and `SleptOrMoved`.
 - Read first: `actor.py`, then `edges/__init__.py`, which follows a message to another node.
 
 The other modules draw conclusions from the connections: this host's public address (`address_discovery.py`), RTTs

@@ -1,9 +1,6 @@
 """Detects which members of a mesh have failed, in the style of SWIM and Rapid. It never removes a member from the mesh.
 
 - Owns: the liveness of each member of one mesh, the leader, and the estimate of this node's own lag.
-- Receives: `HeartbeatsReceived`, `MembersChanged`, `LinkRefused`, `LinkSilent`, and gossip (`Received`).
-- Sends: `LivenessChanged`, `IsolationChanged`, `MonitoredMembers`, and `DigestDiffers`, which starts a repair of the
-  replica.
 - Read first: `core.py`.
 
 Hash rings assign each member a few *observers*, which monitor its heartbeats. When a peer loses power:

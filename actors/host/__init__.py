@@ -2,9 +2,6 @@
 
 - Owns: smegmesh's nftables tables, routing rules, IPv4 addresses and routes, sysctls, the kill switch, and the
   connection logs.
-- Receives: `RoutesChanged`, `InterfaceReady`, `FactsChanged`, the access rules in `FilterWanted`,
-  `RoutePredicted`, which asks it to verify the answer to `why`, `ConnectionLogWanted` and `ConnectionsAsked`.
-- Sends: `AdvertisementsChecked`, which says what may be advertised; `FilterLoaded`, `LansChecked` and `Ipv4Routed`.
 - Read first: `actor.py`.
 
 A user makes this host a subnet router with `smeg-cli share 192.168.1.0/24`:

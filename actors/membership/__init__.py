@@ -1,8 +1,6 @@
 """Replicates the signed documents of a mesh by gossip, and derives the members from them.
 
 - Owns: the replica of one mesh's documents (`smeg/crdt/`), and so its members.
-- Receives: gossip and join requests (`Received`), this node's own documents in `Publish`, and `DigestDiffers`.
-- Sends: `MembersChanged`, `FactsChanged`, `DigestChanged`, `DocumentsLearned` to be saved, and gossip (`Spread`).
 - Read first: `core.py`.
 
 When an eviction arrives from a neighbour:

@@ -1,8 +1,6 @@
 """Acts for this node in one mesh: joins, invites, evicts and leaves, and signs the documents for that.
 
 - Owns: this node's record and annexes in the mesh, its role and relay, its devices, and its admin key, if any.
-- Receives: the mesh's commands, `FactsChanged`, `LivenessChanged`, `Saved` and `Published`.
-- Sends: `SaveOwn` and then `Publish` for each change, `Reply`, `MeshStarted`, `MeshStopped` and `DevicesServed`.
 - Read first: `changes.py`, whose route every change takes, then `core.py`.
 
 An admin runs `smeg-cli evict laptop`:

@@ -37,7 +37,7 @@ from smeg.util.schedule import Schedule
 _NO_INTERFACE = ""
 _NO_PORT = 0
 _MAX_PORT = 65535
-_NO_RECEIVERS = ActorRegistry(0, {})  # Lets an actor begin without any other actor getting its messages.
+_NO_RECEIVERS = ActorRegistry(0, {}, {})  # Lets an actor begin without any other actor getting its messages.
 MAX_MESHES = 64
 PORTS_TRIED = 16
 LOAD_RETRY_SECONDS = 5.0

@@ -10,9 +10,10 @@ from collections.abc import Collection, Iterable
 from msgspec import Struct, field
 
 from actors.node.mailbox import ForwardedRequest, Order, Outbox
-from actors.runtime.address import Address
+from actors.runtime.address import ActorKind, Address
 from actors.runtime.base import AnyActor
 from actors.runtime.interface import Runtime
+from actors.runtime.mailbox import Topic
 from actors.runtime.wiring import ActorRegistry, Slot, short_name
 from smeg import messages as m
 from smeg.errors import Problem
@@ -52,6 +53,8 @@ class Supervisor:
         self._node = node
         self._children: dict[Slot, Child] = {}
         self._last_id = 0
+        self.subscriptions: dict[ActorKind, frozenset[Topic]] = {}
+        """Those of all actors that were ever started."""
 
     @property
     def slots(self) -> list[Slot]:
@@ -106,6 +109,7 @@ class Supervisor:
         self._last_id += 1
         actor.address.actor_id = self._last_id
         actor.supervisor = self._node
+        self.subscriptions[actor.kind] = actor.subscriptions
         child = self._child(slot)
         child.address = self._runtime.start(actor)
         child.was_released = False

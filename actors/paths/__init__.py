@@ -1,8 +1,6 @@
 """Negotiates the path between two members (direct, through a third peer, or over TCP), and their preshared key.
 
 - Owns: the agreements with the members of one mesh on paths and preshared keys.
-- Receives: `TunnelsPolled`, `TunnelsUsed`, `PathsMeasured`, `LivenessChanged`, and the other end's steps (`Received`).
-- Sends: `PathsChanged`, `PresharedWanted`, and its own steps in `SendMember`.
 - Read first: `core.py`.
 
 A firewall begins to drop the packets between two peers:

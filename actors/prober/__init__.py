@@ -1,8 +1,6 @@
 """Checks the health of what this node advertises: its uplink as an exit node, its subnets and its services.
 
 - Owns: the probes' sockets, and the recent results of each check.
-- Receives: `ServiceChecksWanted` and `MeshStopped`.
-- Sends: `UplinkChanged`, `NetworksLost` and `ServicesChecked`, after which the routing table withdraws what fails.
 - Read first: `actor.py`.
 
 `service_monitor.py` schedules the checks of service addresses, and turns their results into verdicts.

@@ -1,8 +1,6 @@
 """Relays the encrypted packets of other members' WireGuard tunnels, without being able to read them.
 
 - Owns: one mesh's relayed sessions, the raw sockets that forward them, and their offload to nftables.
-- Receives: `PortOpened`, `MembersChanged`, `EndpointsRead` and `TcpTunnels`.
-- Sends: `EndpointsNeeded` and `RelayingToProxies`.
 - Read first: `core.py`.
 
 1. A handshake for another member arrives at WireGuard's port (`smeg/edges/wireguard/port.py`). `core.py` reads it.

@@ -1,6 +1,6 @@
 """Runs the actors: `threads.py` with pykka in the daemon, and `virtual.py` in the simulator.
 
 Both queue an actor's messages in a bounded inbox (`inbox.py`), and hand them one by one to the actor's base class in
-`base.py`. That class routes the results by the table in `wiring.py`, which says who receives what. Read these two
-first.
+`base.py`. That class sends the results to the actors that subscribe to them in their mailboxes (`mailbox.py`,
+`wiring.py`). Read `mailbox.py` and `base.py` first.
 """

@@ -1,9 +1,6 @@
 """Reconciles a mesh's WireGuard interface with its desired state, and monitors its tunnels.
 
 - Owns: one interface with its peers and routes, the path of each tunnel, and the user's hooks.
-- Receives: `MembersChanged`, `LivenessChanged`, `RoutesChanged`, `PathsChanged`, `PresharedWanted` and
-  `TunnelsAllowed`.
-- Sends: `InterfaceReady`, `InterfaceApplied`, `TunnelsPolled`, `PathsMeasured` and `EndpointsRead`.
 - Read first: `core.py`.
 
 A peer joins the mesh. On each other member:

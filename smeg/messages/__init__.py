@@ -2,8 +2,8 @@
 
 `mesh` is always a mesh id. Times are monotonic seconds, sizes are bytes.
 
-A new message needs a class in one of the modules below, and its receivers in `actors/runtime/wiring.py`. This module
-re-exports all classes, so that callers can write `m.Tick`.
+A new message needs a `@final` class in one of the modules below, and a place in the mailboxes of its sender and its
+receivers (`actors/runtime/mailbox.py`). This module re-exports all classes, so that callers can write `m.Tick`.
 """
 
 # ruff: noqa: F403, F405

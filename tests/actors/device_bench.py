@@ -8,7 +8,6 @@ from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
 from actors.runtime.virtual import VirtualRuntime
-from actors.runtime.wiring import ActorRegistry
 from actors.wireguard_device.actor import InterfaceSettings, WireGuardDeviceActor
 from scenarios.simulated.fakes import LiteralUnderlay
 from smeg import messages as m
@@ -22,6 +21,7 @@ from smeg.model.host_setup.hooks import Hooks
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import Backend, InterfaceSpec, InterfaceState, Operation, SetPeer, WgPeer
 from smeg.util.replacing import replace
+from tests.actors.mailboxes import registry_of
 from tests.helpers.builders import MadeMesh, NodeStore
 
 HOME = MadeMesh("home")
@@ -129,7 +129,7 @@ class Bench:
         self._address = actor.address
         for each in (recipient, actor):
             host.start(each).tell(
-                ActorRegistry(1, {(kind, ""): recipient.address for kind in (ActorKind.CONTROL, ActorKind.HOST)})
+                registry_of(1, {(kind, ""): recipient.address for kind in (ActorKind.CONTROL, ActorKind.HOST)})
             )
         self.move_members(endpoint)
         self.runtime.run(runs)

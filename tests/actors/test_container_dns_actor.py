@@ -10,8 +10,8 @@ import pytest
 
 from actors.dns.container_actor import ContainerDnsActor
 from actors.runtime.threads import ThreadedRuntime
-from actors.runtime.wiring import ActorRegistry
 from smeg import messages as m
+from tests.actors.mailboxes import registry_of
 from tests.edges.resolvers import giving, records, resolver_factory, silent
 from tests.edges.transports import free_port
 from tests.helpers.nodes import GENEROUS, wait_for, wait_for_value
@@ -30,7 +30,7 @@ class Bench:
     def start(self) -> ContainerDnsActor:
         runtime = ThreadedRuntime()
         actor = ContainerDnsActor(runtime, "smeg", (), self.port, lambda: [self.resolver.server])
-        directory = ActorRegistry(1, {(actor.kind, ""): runtime.start(actor)})
+        directory = registry_of(1, {(actor.kind, ""): runtime.start(actor)})
         actor.address.tell(directory)
         actor.address.tell(m.ContainerBridges({}))
         self._stack.callback(actor.address.tell, m.Stop())

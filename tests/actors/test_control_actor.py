@@ -29,6 +29,7 @@ from smeg.model.membership.startup import Keys
 from smeg.paths.desired_state import desired_state
 from smeg.paths.view import View
 from smeg.util.replacing import replace
+from tests.actors.mailboxes import registry_of
 from tests.helpers.builders import MadeMesh, NodeStore
 
 HOME = MadeMesh("home")
@@ -193,7 +194,7 @@ def watched(manager: socket.socket, tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 def test_the_watchdog_is_not_fed_while_an_actor_is_stuck(watched: ControlActor, manager: socket.socket) -> None:
     store = SimpleNamespace(actor_id=1, current_message=CurrentMessage(1, "SaveMesh", 0.0))
-    watched.receive(ActorRegistry(1, {(ActorKind.STORE, ""): store}))
+    watched.receive(registry_of(1, {(ActorKind.STORE, ""): store}))
 
     def fed_and_problems(now: float) -> tuple[bool, list[str]]:
         watched.settle(now)
@@ -206,7 +207,7 @@ def test_the_watchdog_is_not_fed_while_an_actor_is_stuck(watched: ControlActor, 
 
 
 def test_the_watchdog_is_fed_although_the_inbox_is_never_empty(watched: ControlActor, manager: socket.socket) -> None:
-    watched.receive(ActorRegistry(1, {}))
+    watched.receive(ActorRegistry(1, {}, {}))
     discard_waiting(manager)
     for check in range(5):
         watched.handle(m.Tick(), 1000.0 + 15 * check)

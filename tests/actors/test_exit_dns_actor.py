@@ -14,8 +14,8 @@ from actors.dns.exit_actor import ExitDnsActor
 from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.threads import ThreadedRuntime
-from actors.runtime.wiring import LISTENERS, ActorRegistry
 from smeg import messages as m
+from tests.actors.mailboxes import registry_of
 from tests.edges.resolvers import giving, records, resolver_factory, silent
 from tests.edges.transports import free_port
 from tests.helpers.left_out import need_address
@@ -29,7 +29,7 @@ NOT_SERVED = m.ExitDnsServed(frozenset())
 
 
 class Recorder(Actor):
-    kind = LISTENERS[m.ExitDnsServed][0]
+    kind = ActorKind.HOST
     last: object | None = None
 
     def handle(self, message: object, now: float) -> Iterable[object]:
@@ -46,7 +46,7 @@ class Bench:
         self.recorder = Recorder(runtime)
         self.actor = ExitDnsActor(runtime, "n" * 52, "smeg", self.port, lambda: self.servers)
         actors = (self.recorder, self.actor)
-        directory = ActorRegistry(1, {(each.kind, ""): runtime.start(each) for each in actors})
+        directory = registry_of(1, {(each.kind, ""): runtime.start(each) for each in actors})
         for each in actors:
             each.address.tell(directory)
             stack.callback(each.address.tell, m.Stop())
@@ -73,11 +73,6 @@ def bench() -> Iterator[Bench]:
         made = Bench(stack)
         yield made
         assert made.actor.address.alive
-
-
-def test_the_actor_is_told_of_interfaces_and_of_the_names_of_meshes() -> None:
-    for message in (m.InterfaceReady, m.MeshStarted, m.MeshStopped, m.FactsChanged):
-        assert ActorKind.EXIT_DNS in LISTENERS[message]
 
 
 def test_queries_are_answered_from_the_address_that_they_were_sent_to(bench: Bench) -> None:

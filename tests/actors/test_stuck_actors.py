@@ -77,7 +77,7 @@ def test_a_real_thread_is_stuck_while_it_is_blocked_and_not_while_it_is_idle() -
         stuck.act(actors, Schedule(next(times)))
         return stuck.found
 
-    for message in (ActorRegistry(1, {}), m.HostnameResolved()):
+    for message in (ActorRegistry(1, {}, {}), m.HostnameResolved()):
         idle.address.tell(message)
         blocked.address.tell(message)
     try:

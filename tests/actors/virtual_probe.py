@@ -45,5 +45,5 @@ class Probe(Actor):
 def started(host: VirtualHost, **keywords: Any) -> tuple[Probe, Address]:
     probe = Probe(host, **keywords)
     address = host.start(probe)
-    address.tell(ActorRegistry(1, {}))
+    address.tell(ActorRegistry(1, {}, {}))
     return probe, address

@@ -3,8 +3,6 @@
 import pytest
 
 from actors.membership.core import Membership
-from actors.runtime.address import ActorKind
-from actors.runtime.wiring import LISTENERS
 from scenarios.simulated.simulation import Host
 from smeg import messages as m
 from tests.mesh.worlds import started_world
@@ -35,9 +33,3 @@ def test_the_members_are_known_at_the_answer_although_membership_is_slow(monkeyp
     assert world.runtime.time < ready_at + 0.5, "no timeout has run out"
     token, ready_at = founder.ask("invite", mesh="demo")["token"], world.runtime.time + 1.0
     assert members_at_answer(joiner, monkeypatch, "join-mesh", token=token) == [founder.name, joiner.name]
-
-
-def test_control_gets_the_members_before_the_actor_that_answers() -> None:
-    """With threads, Mesh may answer before Membership has told the next listener."""
-    listeners = LISTENERS[m.FactsChanged]
-    assert listeners.index(ActorKind.CONTROL) < listeners.index(ActorKind.MESH)

@@ -26,7 +26,7 @@ class Worker(Actor):
         super().__init__(host)
         self.began = []
         self.ticks = 0
-        self.address.tell(ActorRegistry(1, {}))
+        self.address.tell(ActorRegistry(1, {}, {}))
 
     def handle(self, message, now):
         if isinstance(message, Tick):

@@ -26,7 +26,7 @@ class Running(Probe):
         self.runtime.start(self)
         (self.ref,) = set(pykka.ActorRegistry.get_by_class(ActorThread)).difference(other_refs)
         (self.thread,) = set(threading.enumerate()).difference(other_threads)
-        self.ref.tell(ActorRegistry(1, {}))
+        self.ref.tell(ActorRegistry(1, {}, {}))
 
     def has_exited(self) -> bool:
         self.thread.join(TIMEOUT)
@@ -122,7 +122,7 @@ def test_messages_before_the_start_and_after_the_end_are_ignored() -> None:
     probe = Probe(ThreadedRuntime())
     probe.address.tell(m.ForgetMesh("too early"))
     probe.runtime.start(probe)
-    for message in (ActorRegistry(1, {}), m.ForgetMesh("in time"), m.Stop()):
+    for message in (ActorRegistry(1, {}, {}), m.ForgetMesh("in time"), m.Stop()):
         probe.address.tell(message)
     assert probe.closed.wait(TIMEOUT)
     probe.address.tell(m.ForgetMesh("too late"))

@@ -6,11 +6,12 @@ import pytest
 
 from actors.runtime.address import ActorKind
 from actors.runtime.virtual import VirtualRuntime
-from actors.runtime.wiring import MESH_ACTORS, ActorRegistry
+from actors.runtime.wiring import MESH_ACTORS
 from smeg import messages as m
 from smeg.errors import Problem
 from smeg.model.membership.members import Members
 from tests.actors.failing import actor_of, codes, fail, is_working, two_meshes
+from tests.actors.mailboxes import registry_of
 from tests.actors.virtual_probe import Probe, started
 from tests.helpers.mesh_facts import facts_changed
 from tests.helpers.variations import long_cases
@@ -24,7 +25,7 @@ def repeater() -> tuple[Probe, Callable[..., list[object]]]:
     host = runtime.host("a")
     sender, address = started(host, does=lambda message, now: [message])
     control, control_address = started(host)
-    address.tell(ActorRegistry(2, {(ActorKind.CONTROL, ""): control_address}))
+    address.tell(registry_of(2, {(ActorKind.CONTROL, ""): control_address}))
     runtime.run(0.0)
 
     def passed_on(*messages: object) -> list[object]:

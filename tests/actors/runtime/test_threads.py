@@ -40,7 +40,7 @@ def _start(pipe: tuple[int, int]) -> Iterator[Start]:
         probe.supervisor, probe.address.actor_id = supervisor, actor_id
         probes.append(probe)
         address = runtime.start(probe)
-        address.tell(ActorRegistry(1, {}))
+        address.tell(ActorRegistry(1, {}, {}))
         return probe, address
 
     yield begin

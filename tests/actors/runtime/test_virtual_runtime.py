@@ -15,6 +15,7 @@ from actors.runtime.virtual import VirtualRuntime, describe
 from actors.runtime.wiring import ActorRegistry
 from scenarios.simulated.simulation import World
 from smeg import messages as m
+from tests.actors.mailboxes import registry_of
 from tests.actors.virtual_probe import Probe, started
 
 SCRIPT = """
@@ -305,7 +306,7 @@ def test_a_message_that_comes_before_the_directory_waits_for_it() -> None:
     address.tell(m.ForgetMesh("second"))
     runtime.run(1.0)
     assert probe.got == []
-    address.tell(ActorRegistry(1, {}))
+    address.tell(ActorRegistry(1, {}, {}))
     address.tell(m.ForgetMesh("third"))
     runtime.run(2.0)
     assert [message.mesh for message in probe.got] == ["first", "second", "third"]
@@ -319,13 +320,13 @@ def test_an_older_directory_is_ignored_and_new_actors_get_the_snapshots() -> Non
     slots = {(ActorKind.WIREGUARD_DEVICE, f"mesh{number}"): address for number, (_, address) in enumerate(devices)}
     snapshots = {f"mesh{number}": m.RoutesChanged(f"mesh{number}", ()) for number in range(3)}
     teller.does = lambda message, now: [snapshots[message.mesh]]
-    tell.tell(ActorRegistry(2, slots))
+    tell.tell(registry_of(2, slots))
     for mesh in snapshots:
         tell.tell(m.ForgetMesh(mesh))
     runtime.run(1.0)
     late, address = started(host, mesh="mesh0")
-    tell.tell(ActorRegistry(3, {**slots, (ActorKind.WIREGUARD_DEVICE, "mesh0"): address}))
-    tell.tell(ActorRegistry(1, {}))
+    tell.tell(registry_of(3, {**slots, (ActorKind.WIREGUARD_DEVICE, "mesh0"): address}))
+    tell.tell(ActorRegistry(1, {}, {}))
     runtime.run(2.0)
     assert late.got == [snapshots["mesh0"]], "each mesh's own snapshot is kept, not only the last of its kind"
     assert [device.got for device, _ in devices] == [[snapshot] for snapshot in snapshots.values()]

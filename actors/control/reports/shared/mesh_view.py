@@ -1,6 +1,6 @@
 """Caches the newest state that each actor of a mesh has sent, so that responses are built without asking the actors.
 
-A new message needs a case in `MeshView.update`, and the Control actor as a receiver in `actors/runtime/wiring.py`.
+A new message needs a case in `MeshView.update`, and a place in the `Inbox` of `actors/control/mailbox.py`.
 """
 
 from collections.abc import Collection, Iterator, Mapping
