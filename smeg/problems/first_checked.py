@@ -10,13 +10,9 @@ OWN_FAILURES = """
     rules-open rules-outdated store-failed
 """
 """These codes say that the daemon fails or refuses its own work, which any new version may cause."""
-NEW_CHECKS = """
-    awaits-member
-    feature-not-enforced reach-conflict
-    guest-bridge unsupported-version
-"""
-"""The problems that 1.9.0 does not detect, or detects in fewer situations, together with the codes of their causes."""
-_OLDEST_SUPPORTED = [1, 9, 0]
+NEW_CHECKS = ""
+"""The problems that 2.0.0 does not detect, or detects in fewer situations, together with the codes of their causes."""
+_OLDEST_SUPPORTED = [2, 0, 0]
 
 
 def was_undetected_in(code: str, former_version: str) -> bool:

@@ -6,26 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from smeg.problems.first_checked import NEW_CHECKS, OWN_FAILURES, was_undetected_in
+from smeg.problems.first_checked import NEW_CHECKS, OWN_FAILURES
 from tests.cli.commands import STATUS, run
 from tests.helpers.canned_daemon import CannedDaemon
-
-
-@pytest.mark.parametrize(
-    ("code", "former_version", "expected"),
-    [
-        ("misrouted", "1.8.0", True),
-        ("misrouted", "1.9.0", False),
-        ("misrouted", "1.10.0", False),
-        ("unsupported-version", "1.9.0", True),
-        ("actor-stuck", "1.4.0", False),
-        ("an-unexpected-error", "0.1.0", False),
-    ],
-)
-def test_only_a_newer_check_of_the_surroundings_finds_old_faults(
-    code: str, former_version: str, expected: bool
-) -> None:
-    assert was_undetected_in(code, former_version) is expected
 
 
 def test_no_failure_of_the_daemon_counts_as_a_new_check() -> None:

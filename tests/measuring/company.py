@@ -1,7 +1,7 @@
 """Writes the state folder of a company's admin, as thousands of joins would have left it.
 
 Each person owns two machines, which have her team's tag unless she is a guest. The machines are m0, m1 and so on, the
-people p0, p1 and so on. This is a program, and imports only what 1.9.0 has too, so each version writes its own formats.
+people p0, p1 and so on. This is a program, and imports only what 2.0.0 has too, so each version writes its own formats.
 """
 
 import os

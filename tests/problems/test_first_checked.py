@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from smeg import __version__
 from smeg.problems.catalogue import KINDS, is_problem
 from smeg.problems.first_checked import NEW_CHECKS, OWN_FAILURES, was_undetected_in
 
@@ -12,12 +11,10 @@ from smeg.problems.first_checked import NEW_CHECKS, OWN_FAILURES, was_undetected
 @pytest.mark.parametrize(
     ("code", "former_version", "expected"),
     [
-        ("misrouted", "1.8.0", True),
-        ("misrouted", "1.9.0", False),
-        ("misrouted", "1.10.0", False),
-        ("unsupported-version", "1.8.0", True),
-        ("unsupported-version", "1.9.0", True),
-        ("unsupported-version", __version__, True),
+        ("misrouted", "1.9.0", True),
+        ("misrouted", "1.10.0", True),
+        ("misrouted", "2.0.0", False),
+        ("misrouted", "10.0.0", False),
         ("actor-stuck", "1.8.0", False),
         ("mesh-damaged", "1.8.0", False),
         ("an-unexpected-error", "1.8.0", False),
@@ -29,7 +26,7 @@ def test_only_a_newer_check_of_the_surroundings_finds_old_faults(
     assert was_undetected_in(code, former_version) is expected
 
 
-def test_every_problem_that_1_9_lacks_is_listed() -> None:
+def test_every_problem_that_2_0_lacks_is_listed() -> None:
     listed = {*NEW_CHECKS.split(), *OWN_FAILURES.split()}
-    of_1_9 = Path(__file__).with_name("problems_of_1_9.txt").read_text().split()
-    assert set(filter(is_problem, KINDS)) - set(of_1_9) <= listed <= KINDS.keys()
+    of_2_0 = Path(__file__).with_name("problems_of_2_0.txt").read_text().split()
+    assert set(filter(is_problem, KINDS)) - set(of_2_0) <= listed <= KINDS.keys()

@@ -1,7 +1,6 @@
 """Real phones at peers of the newest release and of today."""
 
 import json
-import re
 
 import pytest
 
@@ -30,12 +29,12 @@ def world():
 
 @pytest.mark.parametrize("command", [("evict", "phone"), ("device", "remove", "phone")], ids=" ".join)
 def test_a_device_that_an_admin_of_today_evicts_loses_its_tunnel_at_a_peer_of_the_release(world, release, command):
-    admin, old = nodes = [Node(world.host(name), world.wireguard()) for name in ("admin", "old")]
+    admin, old = nodes = [Node(world.host(name), world.wireguard()) for name in ("admin", "peer")]
     admin.start()
     old.start(*release)
     form_mesh(nodes, "home")
     phone = Phone(world)
-    phone.up(file_of_the_release(old, release, "phone"))
+    phone.up(add_device(old, release, "phone"))
     wait_for("the phone reaches the admin", lambda: phone.pings(admin.address("home")), 30)
     (device,) = admin.call("list-devices", mesh="home")["devices"]
     assert device["wireguard"] in old.wireguard_peers()
@@ -50,24 +49,23 @@ def test_a_device_that_an_admin_of_today_evicts_loses_its_tunnel_at_a_peer_of_th
     assert device["wireguard"] not in old.wireguard_peers()
 
 
-def admin_and_peer(world, release, phone, admin_version):
-    """The peer runs the release. It and the phone can reach the public DNS server."""
-    admin, peer = nodes = [Node(world.host(name), world.wireguard(), publicDns=PUBLIC_DNS) for name in ("admin", "old")]
+def admin_and_peer(world, phone, admin_version, peer_version):
+    """The peer and the phone can reach the public DNS server."""
+    admin, peer = nodes = [
+        Node(world.host(name), world.wireguard(), publicDns=PUBLIC_DNS) for name in ("admin", "peer")
+    ]
     start_public_dns(world, peer.host, phone.nat.router)
     admin.start(*admin_version)
-    peer.start(*release)
+    peer.start(*peer_version)
     form_mesh(nodes, "home")
     wait_until_all_alive(nodes, "home")
     return admin, peer
 
 
-def file_of_the_release(admin, release, name, *options):
-    argv = [*release, "smeg-cli", "--json", "device", "add", name, "--peer", "old", *options]
+def add_device(admin, version, name):
+    """The file of a new device at the peer."""
+    argv = [*version, "smeg-cli", "--json", "device", "add", name, "--peer", "peer"]
     return json.loads(admin.host.run(argv).stdout)["configuration"]
-
-
-def dns_line(file):
-    return re.search("^DNS = (.*)", file, re.MULTILINE)[1]
 
 
 def resolves_and_connects(phone, finds, peer):
@@ -77,35 +75,25 @@ def resolves_and_connects(phone, finds, peer):
     wait_for_value("a public name", lambda: finds(phone, SITE_NAME), SITE, 30)
 
 
-def test_a_file_of_the_release_works_after_the_upgrade_and_is_marked_until_it_is_renewed(world, release):
+def test_a_file_of_the_release_works_after_the_upgrade_and_needs_no_renewal(world, release):
     phone = Phone(world)
-    admin, peer = admin_and_peer(world, release, phone, admin_version=release)
-    file = file_of_the_release(admin, release, "phone")
-    file_of_the_release(admin, release, "tablet", "--dns", "mesh")
-    assert PUBLIC_DNS in dns_line(file)
-    phone.up(file)
-    resolves_and_connects(phone, linux_finds, peer)
+    admin, peer = admin_and_peer(world, phone, release, release)
+    phone.up(add_device(admin, release, "phone"))
+    resolves_and_connects(phone, android_finds, peer)
 
     for node in (admin, peer):
         node.stop()
         node.start()
-    resolves_and_connects(phone, linux_finds, peer)
-
-    def marked():
-        return re.findall(r"(\w+) may need a new file", peer.cli_in_process("device", "list").output)
-
-    assert marked() == ["phone"]
-    wait_until_all_alive([admin, peer], "home")
-    phone.up(admin.ask_in_process("device", "renew", "phone")["configuration"])
     resolves_and_connects(phone, android_finds, peer)
-    assert marked() == []
+    assert "new file" not in peer.cli_in_process("device", "list").output
 
 
-def test_a_new_file_for_a_peer_of_the_release_is_like_one_with_dns_mesh(world, release):
+@pytest.mark.parametrize("old", ["admin", "peer"])
+def test_an_admin_adds_a_device_at_a_peer_of_the_other_version(world, release, old):
     phone = Phone(world)
-    admin, peer = admin_and_peer(world, release, phone, admin_version=())
-    file = phone.scan(admin, "home", "--peer", "old")["configuration"]
-    assert dns_line(file) == dns_line(file_of_the_release(admin, release, "tablet", "--dns", "mesh"))
+    versions = {"admin": (), "peer": ()} | {old: release}
+    admin, peer = admin_and_peer(world, phone, versions["admin"], versions["peer"])
+    phone.up(add_device(admin, versions["admin"], "phone"))
     for finds in (linux_finds, android_finds):
         resolves_and_connects(phone, finds, peer)
 

@@ -24,8 +24,13 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(params=newest_first(10))
-def recorded(request):
-    return RELEASES[request.param]["homelab"]
+def release(request):
+    return request.param
+
+
+@pytest.fixture
+def recorded(release):
+    return RELEASES[release]["homelab"]
 
 
 @pytest.fixture
@@ -74,10 +79,10 @@ def test_services_exceptions_and_guests_are_as_before(recorded, tmp_path):
         check_settings(hosts, recorded)
 
 
-def test_the_backups_restore_them_without_the_excepted_user(recorded, tmp_path):
-    """On another host, the same id may belong to somebody else."""
+def test_the_backups_restore_them(release, recorded, tmp_path):
     expected = deepcopy(recorded)
-    expected["settings"]["laptop"]["exits"]["exceptions"].remove("user:65534")
+    if release == 10:  # Its backups have only the id of a user, which may be somebody else's on another host.
+        expected["settings"]["laptop"]["exits"]["exceptions"].remove("user:65534")
     states = {name: restored(backup, tmp_path / f"new-{name}") for name, backup in recorded["backups"].items()}
     with reopened(states, tmp_path, recorded["wall"]) as hosts:
         check_settings(hosts, expected)
@@ -128,5 +133,5 @@ def test_commands_keep_their_exit_statuses_and_fields(world):
     today = homelab.play(homelab.make(world))["answers"]
     for release in since(10):
         # That is no field, but a name in the rules, which inviting a guest no longer changes.
-        expected = ["rules status: [].owner_ids.user:priya is missing"]
+        expected = ["rules status: [].owner_ids.user:priya is missing"] if release == 10 else []
         assert lacking_in_answers(today, RELEASES[release]["homelab"]["answers"]) == expected

@@ -16,14 +16,14 @@ pytestmark = pytest.mark.long
 READ = """
 import json, sys
 from smeg.documents.verifier import Verifier
-from smeg.membership.ledger import Ledger
+from smeg.crdt.document_store import DocumentStore
 from smeg.documents.signed_settings import newest
 mesh, wall, documents = json.load(sys.stdin)
-ledger = Ledger(mesh, Verifier())
-ledger.accept_documents(map(bytes.fromhex, documents), wall)
-names = sorted(member.record.name for member in ledger.roster.members.values())
-tags = [json.loads(each.value)["tags"] for each in newest(ledger.replica.admin_documents.values()).values()]
-print(json.dumps([ledger.replica.digest.of().hex(), names, tags, ledger.refused]))
+store = DocumentStore(mesh, Verifier())
+store.accept_documents(map(bytes.fromhex, documents), wall)
+names = sorted(member.record.name for member in store.roster.members.values())
+tags = [json.loads(each.value)["tags"] for each in newest(store.replica.admin_documents.values()).values()]
+print(json.dumps([store.replica.digest.of().hex(), names, tags, store.refused]))
 """
 
 

@@ -41,7 +41,7 @@ RULES = f"""allow:
   - {{from: web, to: phone, ports: {PORT}}}
 """
 LATER_RULES = (f"{{from: all, to: laptop, ports: {PORT}}}", "{from: non-guests, to: site:wiki}")
-"""The first would stop the invitation of a guest, and the second needs the service."""
+"""The first must leave the guest out, and the second needs the service."""
 GUEST = ("--owner=priya", "--lasts=30d", f"--reach=hub:{PORT}", "--reach=hub:icmp")
 ACCESS = {
     "hub": {"web", "laptop", "desktop", "nas", "phone", "visitor"},
@@ -53,8 +53,6 @@ ACCESS = {
     "visitor": {"hub"},
 }
 """The hosts that each host may reach on `PORT`."""
-OLD_ACCESS = ACCESS | {"visitor": {"hub", "laptop"}}
-"""While `laptop` runs 1.9.0, its `all` includes guests."""
 MAX_LOST_BY_RELAY_CHANGES = 20
 """A client may change its relay when either of them restarts, and each change needs a new handshake. These pings take
 2 s, whereas WireGuard by itself would repeat a handshake only after 5 s."""
@@ -154,7 +152,7 @@ class Mesh:
 
         wait_for("all members enforce the rules", are_enforced, 30)
 
-    def check_access(self, step, access, offline=()):
+    def check_access(self, step, offline=()):
         """Connect from every host to both addresses of every other."""
         names = [name for name in self._hosts if name not in offline]
         expected, found = {}, {}
@@ -164,7 +162,7 @@ class Mesh:
                 if target == source:
                     continue
                 for address in self._addresses[target]:
-                    expected[source, target, address] = target if target in access[source] else "refused"
+                    expected[source, target, address] = target if target in ACCESS[source] else "refused"
                     found[source, target, address] = first_answer(self._hosts[source], address)
 
         all_at_once(partial(connect_from, name) for name in names)
@@ -258,7 +256,7 @@ class Mesh:
 def settings(node):
     """What the commands of the three features have stored, and whether the watched member is offline and reported."""
     return {
-        "webhooks": [{"direct": True, **row} for row in node.ask_in_process("notify", "list")["webhooks"]],
+        "webhooks": node.ask_in_process("notify", "list")["webhooks"],
         "names": node.call("list-names", mesh=MESH)["names"],
         "exit": (node.host.folder / "state/exit.json").read_text(),
     }
@@ -278,7 +276,7 @@ def test_an_upgrade_and_a_rollback_keep_the_tunnels_the_access_and_the_settings(
     mesh.run_in_release(hub, "name", "add", "wiki", "--served-by=web", f"--port={SERVICE_PORT}")
     address = mesh.service()["address"]
     mesh.add_rules_in_release(*LATER_RULES)
-    mesh.check_access("before", OLD_ACCESS)
+    mesh.check_access("before")
 
     webhook = Webhook(mesh.internet)
     mesh.run_in_release(laptop, "notify", "add", url(NOT_EXCEPTED[0], "topic"), "--watch", "nas", "--after", "10s")
@@ -293,40 +291,33 @@ def test_an_upgrade_and_a_rollback_keep_the_tunnels_the_access_and_the_settings(
     wait_for("the alert counts as sent", lambda: settings(laptop)["webhooks"][0]["watched"][0]["reported"], 10)
     before = settings(laptop)
 
-    def check_all_works(step, access):
+    def check_all_works(step):
         wait_for_value("the settings", lambda: settings(laptop), before, 20)
         mesh.wait_until_exceptions_apply()
         mesh.wait_for_healthy_providers(web, laptop)
-        mesh.check_access(step, access, offline=[nas.name])
+        mesh.check_access(step, offline=[nas.name])
         for user in (desktop, mesh.phone):
             assert first_answer(user.host, address, SERVICE_PORT) in ("web", "laptop"), step
         assert fetch(mesh.visitor.host, address, SERVICE_PORT) not in ("web", "laptop"), step
 
-    for node in (desktop, hub, mesh.visitor):
+    for node in (desktop, hub, mesh.visitor, laptop, web):
         mesh.upgrade(node)
-        check_all_works(f"{node.name} is upgraded", OLD_ACCESS)
-    # The sender of alerts goes before the other provider.
-    for node in (laptop, web):
-        mesh.upgrade(node)
-        check_all_works(f"{node.name} is upgraded", ACCESS)
+        check_all_works(f"{node.name} is upgraded")
 
-    # The guide asks for this before a rollback, so that the guest does not regain `laptop`.
-    hub.cli("rules", "apply", "-", "--yes", input=mesh.rules().replace("from: all", "from: non-guests"))
-    wait_for_value("the rules of laptop", lambda: laptop.call("rules", mesh=MESH)["text"], mesh.rules(), 20)
     mesh.roll_back(laptop)
-    check_all_works("laptop is rolled back", ACCESS)
+    check_all_works("laptop is rolled back")
     web_server.kill9()
     mesh.wait_until_served_by(laptop, address)
     start_web_server(web)
     assert (laptop.problems(), webhook.alerts("topic")) == ([], [OUTAGE])
 
     mesh.upgrade(laptop)
-    check_all_works("laptop is upgraded again", ACCESS)
+    check_all_works("laptop is upgraded again")
     # Only now has this daemon seen `nas` offline. After an earlier return, it would wait for `UNCONFIRMED_SECONDS`.
     nas.start()
     # `laptop` still knows that it has reported the outage, so it reports only the recovery.
     wait_for_value("the alerts", lambda: webhook.alerts("topic"), [OUTAGE, RECOVERY], 60)
     assert {row["version"] for row in laptop.members(MESH).values()} == {__version__}
     assert laptop.problems() == []
-    mesh.check_access("the end", ACCESS)
+    mesh.check_access("the end")
     mesh.check_lost_pings("the end")

@@ -32,7 +32,7 @@ from smeg.config.keys import KEYS
 from smeg.config.variables import with_variables
 from tests.machines.bed import open_bed
 from tests.machines.logins import boot_laptop
-from tests.released import campus, fleet, homelab, household, installation, jobs, lab, office, team, workstation
+from tests.released import agency, campus, fleet, homelab, household, installation, jobs, lab, office, team, workstation
 from tests.released.describing import commands, of_token, option_defaults, plain
 from tests.released.folders import get_state
 from tests.released.network import (
@@ -173,6 +173,11 @@ CONFIGURATIONS = (
       office:
         notify: {url: "https://chat.example.org/hook", as: json, watch: [nas, tag:server], ignore: laptop, after: 10m}
     """,
+    """
+    answerAdmins: false
+    connectionLog: false
+    notify: {url: "https://ntfy.example.org/my-topic", direct: true}
+    """,
 )
 """Together they use every key."""
 ENVIRONMENTS = (
@@ -199,6 +204,7 @@ ENVIRONMENTS = (
         "SMEG_EXIT_EXCEPT": "203.0.113.0/24,user:backup",
         "SMEG_NOTIFY": "https://ntfy.example.org/my-topic",
     },
+    {"SMEG_ANSWER_ADMINS": "false", "SMEG_CONNECTION_LOG": "false"},
 )
 """Variables that configure a daemon."""
 
@@ -317,6 +323,15 @@ def record_homelab() -> dict[str, Any]:
         return kept | {"states": {name: state(node) for name, node in nodes.items()}}
 
 
+def record_agency() -> dict[str, Any]:
+    """The files and answers for reaches, bridges, options of services, the order of sites, and settings in backups."""
+    with World() as world:
+        nodes = agency.make(world)
+        kept = agency.play(nodes)
+        side_by_side(*(nodes[name].stop for name in agency.ONLINE))
+        return kept | {"states": {name: state(node) for name, node in nodes.items()}}
+
+
 def record_installation() -> dict[str, Any]:
     """The layout of an installation, and a saved login. This needs test containers."""
     with open_bed(12) as bed:
@@ -382,6 +397,7 @@ FURTHER_PARTS: dict[str, Callable[[], Any]] = {
     "team": record_team,
     "campus": record_campus,
     "homelab": record_homelab,
+    "agency": record_agency,
     "installation": record_installation,
 }
 """The function that records each part that `record` lacks."""
