@@ -1,9 +1,14 @@
-"""Refuses the commands whose effect a member with 1.9.0 would not enforce."""
+"""Refuses a new guest while a member with an unsupported version runs, because that member may not limit her."""
 
 from actors.mesh.directory import MemberDirectory
-from smeg.model.membership.member_versions import require_upgraded
+from smeg.errors import LocalError
+from smeg.util.notation import first_few
+from smeg.wire.versions import UNSUPPORTED, is_unsupported
 
 
-def require_upgraded_members(directory: MemberDirectory, feature: str) -> None:
-    """`feature` is the subject of the message, such as `a guest`. Raises `LocalError`."""
-    require_upgraded(directory.members.values(), directory.is_up, directory.mesh_name, feature)
+def check_guests_are_limited(directory: MemberDirectory) -> None:
+    """Raises `LocalError`."""
+    running = (member for key, member in directory.members.items() if directory.is_up(key))
+    if names := first_few(each.record.name for each in running if is_unsupported(each.record.protocol)):
+        message = f"a guest could reach everything on these members, which run {UNSUPPORTED}: {names}"
+        raise LocalError("old-version", message, "upgrade them, as with `smeg-cli upgrade --all`")

@@ -12,7 +12,7 @@ from smeg.model.settings.restrictions import has_conflict
 from smeg.problems.clock_check import check_clock
 from smeg.util.notation import first_few
 from smeg.util.replacing import replace
-from smeg.wire.versions import is_unsupported
+from smeg.wire.versions import UNSUPPORTED, is_unsupported
 
 
 def changes_end(arguments: GrantRequest) -> bool:
@@ -67,4 +67,4 @@ def _unsupported_warnings(members: Iterable[Member], effect: str) -> Iterator[Pr
     names = first_few(member.record.name for member in members if is_unsupported(member.record.protocol))
     if names:
         hint = "upgrade them with `smeg-cli upgrade`, or drop those that are gone with `smeg-cli forget`"
-        yield Problem("old-version", f"members before 1.9.0 {effect}: {names}", hint)
+        yield Problem("old-version", f"members with {UNSUPPORTED} {effect}: {names}", hint)

@@ -14,9 +14,7 @@ Gossip = Outgoing | m.Received | m.HeartbeatsReceived
 
 _LIVENESS = frozenset(kind.value for kind in (PayloadKind.BEAT, PayloadKind.PING, PayloadKind.PONG))
 _LIVENESS_SYNC = frozenset(kind.value for kind in (PayloadKind.REFRESH, PayloadKind.PRUNED_EPHEMERALS))
-_STATE_TRANSFER = frozenset(
-    kind.value for kind in (PayloadKind.FULL_STATE, PayloadKind.STATE_PART, PayloadKind.TAKEN_HOST_NUMBERS)
-)
+_STATE_TRANSFER = frozenset(kind.value for kind in (PayloadKind.STATE_PART, PayloadKind.TAKEN_HOST_NUMBERS))
 _REMOVE = b'"kind":"remove"'  # Recognises such a document in a payload without parsing its JSON.
 
 

@@ -225,7 +225,6 @@ def check(
     if mistakes:
         return CheckedRules(signed, mistakes)
 
-    signed = with_parts_of_mapped_subnets(signed, entities)
     access = access_under(signed, entities)
     # Only a text without other mistakes can be tested.
     findings = list(run_tests(access, parsed.rules))
@@ -238,28 +237,6 @@ def check(
     mistakes = [(line, with_user_names(message, users.ids)) for line, message in sorted(mistakes)]
     warnings = [(line, with_user_names(message, users.ids)) for line, message in sorted(warnings)]
     return CheckedRules(signed, mistakes, sorted([*warnings, *users.warnings]), (*lookup.rebound, *users.rebound))
-
-
-def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:
-    """Bind the name of each mapped (1:1 NAT) subnet also to the narrower prefixes in it that the rules name, so that a
-    rule for 10.9.0.0/24 covers 10.9.0.5. Members with 1.9.0 derive that only for unmapped prefixes."""
-    networks: dict[str, Network] = {}
-    for name in signed.used_names:
-        network = as_network(name)
-        if network is not None:
-            networks[name] = network
-    with_parts = with_named_networks(entities, {network: name for name, network in networks.items()})
-    subnets = (entity for entity in with_parts if entity.kind is Kind.NETWORK)
-    mapped = NetworkIndex((prefix, str(prefix)) for subnet in subnets for prefix in subnet.mapped_prefixes)
-
-    bindings = dict(signed.names)
-    for name, network in networks.items():
-        if not mapped.at(network):
-            continue
-        covered = mapped.inside(network)
-        if len(covered) > 1:
-            bindings[name] = tuple(covered)
-    return replace(signed, names=bindings) if bindings != signed.names else signed
 
 
 def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:

@@ -165,7 +165,7 @@ class PeerHost(TypedDict):  # The network settings of the peer's host.
     routed: list[str]
     """The private IPv4 networks that the host reaches outside the meshes."""
     resolvers: list[str]
-    """Always empty. An admin with 1.9.0 requires this field, `has_outside_domains` and `public_dns`."""
+    """Always empty. An admin with 2.0.0 requires this field, `has_outside_domains` and `public_dns`."""
     search_domains: list[str]
     runs_dns_server: bool
     """Whether another process listens on UDP port 53."""
@@ -178,7 +178,7 @@ class PeerHost(TypedDict):  # The network settings of the peer's host.
     """Whether the key `publicEndpoint` has a port."""
     offers_exit: bool
     public_dns: str
-    """Always empty, so that an admin with 1.9.0 writes no second DNS server into a file."""
+    """Always empty."""
 
 
 class PeerHostRequest(InMesh, _MayBeRemote):

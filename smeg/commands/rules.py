@@ -75,7 +75,7 @@ class RulesInForce(TypedDict):
     void_reach: list[str]
     """The destinations of reaches that do not give the internet although they name it, as the rules use `via`."""
     ignoring_via: list[str]
-    """If the rules use `via`, the members with 1.9.0. They may choose an exit node that refuses them."""
+    """Always empty."""
 
 
 RULES = Command(

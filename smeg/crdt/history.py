@@ -173,8 +173,8 @@ def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
     """The ids of the entries that an admin lists.
 
     `CHANGED` is not listed: it cannot be hidden, because the node's record refers to the new certificate. The entries
-    of settings and devices are not listed, because 1.9.0 would report them as missing. Nor are `ephemeral` entries,
-    which would be missing after garbage collection.
+    of settings and devices are not listed. Nor are `ephemeral` entries, which would be missing after garbage
+    collection.
     """
     listed_events = set(HistoryEvent) - {HistoryEvent.CHANGED}
     return frozenset(entry.id for entry in history if entry.what in listed_events and not entry.ephemeral)

@@ -16,7 +16,8 @@ from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.membership.precedence import prefer_permanent, tenure_of
 from smeg.util.schedule import Schedule
-from smeg.wire.versions import is_unsupported, runs_1_9
+
+_PROTOCOL_OF_2_0 = 13
 
 CHECK_DELAYS = (1.0, 5.0)
 """Seconds after a name change at which a node looks for namesakes. The last check waits for the initial sync. The node
@@ -63,8 +64,7 @@ def name_keepers(members: Mapping[NodeKey, Member], namesakes: Collection[NodeKe
 
 def keeps_name_offline(member: Member) -> bool:
     """Before 2.0, the name of an offline member went to its namesake, and an upgrade must not move it back."""
-    protocol = member.record.protocol
-    return not (member.is_temporary or runs_1_9(protocol) or is_unsupported(protocol))
+    return member.record.protocol >= _PROTOCOL_OF_2_0 and not member.is_temporary
 
 
 def present_keepers(

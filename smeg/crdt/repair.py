@@ -161,7 +161,7 @@ class Repair:
         of_former_members = [*self._record_bundles(former, sent), *self._annex_bundles(former)]
 
         max_bytes = MAX_PAYLOAD - reserved
-        to_payloads = partial(_pack_bundles, PayloadKind.FULL_STATE, max_items=MAX_ITEMS - 1, max_bytes=max_bytes)
+        to_payloads = partial(_pack_bundles, PayloadKind.DOCUMENTS, max_items=MAX_ITEMS - 1, max_bytes=max_bytes)
         return to_payloads(of_members), to_payloads(of_former_members)
 
     def credentials_of(self, invite: bytes) -> list[bytes]:

@@ -1,7 +1,7 @@
 """Decides who may offer the address of a service: the providers in its signed entry, and nobody else.
 
 A certificate neither gives nor withholds this permission. 1.9.0 copied it into the providers' certificates, as a /32
-among the mesh's mapped subnets. Those copies stay for members with 1.9.0, and mean nothing here.
+among the mesh's mapped subnets. Those copies stay in the signed documents, and mean nothing.
 """
 
 from collections.abc import Iterable, Mapping

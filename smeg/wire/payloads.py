@@ -21,10 +21,9 @@ class PayloadKind(bytes, Enum):
 
     DOCUMENTS = b"D"
     """Signed documents, each after the certificates of its issuers."""
-    FULL_STATE = b"S"
-    """All documents of the sender, for a node with an empty replica. The receiver does not forward them."""
     STATE_PART = b"s"
-    """One chunk of such a state transfer. The first item identifies the chunk."""
+    """A chunk of all documents of the sender, for a node with an empty replica. The first item identifies the chunk.
+    The receiver does not forward them."""
     TAKEN_HOST_NUMBERS = b"n"
     """Precedes a chunked state transfer. One item: the host parts of all published IPv4 addresses, 2 bytes each."""
     ROOT_DIGEST = b"R"

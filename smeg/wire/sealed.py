@@ -1,6 +1,6 @@
 """Compresses, pads and encrypts a payload for one member, so that the peers that forward it cannot read it.
 
-The result travels as the body of a path message of the kind `TEST`: peers with 1.9.0 forward that, and drop new kinds.
+The result travels as the body of a path message of the kind `TEST`, which is where peers with 2.0.0 expect it.
 """
 
 import zlib

@@ -1,12 +1,9 @@
-"""The first site of a subnet in whole daemons, also beside members with 1.9.0."""
+"""The first site of a subnet in whole daemons."""
 
 from ipaddress import IPv4Network
 
 import pytest
 
-from actors.control.reports.queries import QUERIES, Query
-from smeg.commands.shares import SHARES
-from smeg.errors import LocalError
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
 from tests.access.company import Company
@@ -14,7 +11,6 @@ from tests.access.company import Company
 pytestmark = pytest.mark.slow
 
 LAN = "192.168.1.0/24"
-GOSSIP_OF_1_9 = 12
 
 
 def share(host, site):
@@ -40,20 +36,3 @@ def test_a_later_site_that_is_configured_while_its_router_is_off_stays_behind(wo
     laptop, _, cottage = world.hosts
     share(cottage, "cottage")
     assert first_site(laptop) == "office"
-
-
-def test_a_member_with_1_9_prevents_only_a_site_that_it_would_prefer(world):
-    laptop, _, cottage = world.hosts
-
-    def ask(site):
-        query = Query(cottage.dashboard, cottage.runtime.now(), cottage.runtime.wall())
-        QUERIES[SHARES](query, {"networks": [LAN], "site": site})
-
-    ask("cottage")
-    laptop.kill()
-    laptop.start(protocol=GOSSIP_OF_1_9)
-    world.run(20)
-    ask("office")
-    ask("works")
-    with pytest.raises(LocalError, match=r"needs version 2\.0"):
-        ask("cottage")

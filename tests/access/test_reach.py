@@ -7,7 +7,6 @@ from types import SimpleNamespace
 import pytest
 
 from actors.control.reports.members.device_files import DeviceFiles
-from actors.mesh.remote.protocol import decode_reply
 from smeg.acl.services import read_service
 from smeg.api import devices, invitations
 from smeg.api.guests import check_guest
@@ -177,16 +176,6 @@ def test_the_file_of_a_renewed_device_follows_her_reach(admin, peer):
     renewed = admin.does("device", "renew", "phone", "--public-key", admin.new_key())
     for subnet in ("192.168.7.0/24", "fc00:7::/64"):  # Nobody shares them.
         assert any(f"cannot route {subnet}" in each for each in renewed["warnings"])
-
-
-def test_a_peer_need_not_send_warnings_about_access(world, monkeypatch):
-    def decode_as_from_1_9(body):
-        return {name: value for name, value in decode_reply(body).items() if name != "access_warnings"}
-
-    monkeypatch.setattr("actors.mesh.remote.protocol.decode_reply", decode_as_from_1_9)
-    admin = world.hosts[0]
-    assert any("--reach" in each for each in add_phone(admin, "--peer", "nas", "--lasts", "1d")["warnings"])
-    admin.renew_device("phone")
 
 
 def test_without_rules_a_new_temporary_person_needs_a_reach(admin, daemon):

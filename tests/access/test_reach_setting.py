@@ -5,11 +5,9 @@ from ipaddress import ip_network
 import pytest
 
 from smeg.documents.addresses import overlay_prefix
-from smeg.errors import LocalError
 from smeg.model.settings.reaches import MAX_ITEMS
 from tests.access.company import Company
 from tests.mesh.admins_world import MESH, AdminsWorld
-from tests.mesh.worlds import run_1_9
 
 pytestmark = pytest.mark.slow
 
@@ -45,10 +43,6 @@ def findings(host):
 
 def codes(answer):
     return [each["code"] for each in answer["warnings"]]
-
-
-def _has_caveat(host, source, destination):
-    return "1.9.0" in host.cli("why", source, destination, "--port", "80").output
 
 
 @pytest.mark.also_quick
@@ -184,34 +178,3 @@ def test_an_undo_of_an_admins_changes_widens_no_reach_in_silence(world, changes,
     removal = ann.does("admin", "remove", "nas", "--undo", "250s", "--yes")
     assert [each["code"] for each in removal["warnings"] if "reach" in each["message"]] == warning
     assert reach_on(ann) == reach
-
-
-def test_with_a_member_of_1_9_a_reach_can_only_shrink_and_nobody_becomes_a_guest(world):
-    ann, old = world.hosts
-    ann.does(*GRANT, "nas:ssh,http")
-    run_1_9(old)
-    assert ann.refuses(*GRANT, "internet")["code"] == "old-version"
-    assert ann.refuses("grant", "nas", "--tag", "guest")["code"] == "old-version"
-    with pytest.raises(LocalError, match="a guest needs"):
-        ann.do("grant", node=ann.add_device("tablet"), tags=["guest"])
-    assert ann.does(*REVOKE, "nas:ssh")["reach"] == ["nas:http"]
-    assert ann.does("evict-owner", "priya", "--yes")["ended_reach"] == ["nas:http"]
-
-
-def test_a_member_of_1_9_is_a_problem_only_while_it_would_not_limit_guests_as_others_do(world):
-    ann, old = world.hosts
-    ann.does(*GRANT, "nas")
-    run_1_9(old)
-    assert findings(ann)["feature-not-enforced"].endswith("do not limit guests and ignore the reach of guests: nas")
-    status = ann.cli("rules", "status")
-    assert (status.exit_code, "cannot" in status.output, "nas runs 1.9.0" in status.output) == (3, True, True)
-    assert not _has_caveat(ann, ann.name, "nas")
-    assert not _has_caveat(ann, "phone", ann.name)
-    ann.does(*REVOKE, "nas")
-    beside_non_guests = "all}, {from: non-guests, ports: 80"
-    for source, is_healthy in (("all", False), ("non-guests", True), (beside_non_guests, False), ("tag:staff", True)):
-        ann.do("rules-apply", text=f"allow: [{{from: {source}}}]")
-        world.run(2)
-        assert ("feature-not-enforced" not in findings(ann)) == is_healthy, source
-        assert ann.cli("rules", "status").exit_code == (0 if is_healthy else 3), source
-        assert _has_caveat(ann, "phone", "nas") != is_healthy, source

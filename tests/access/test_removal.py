@@ -140,7 +140,7 @@ def test_peers_and_clients_block_the_expired_device_of_an_unsupported_peer():
     world = Company(3)
     admin, old, client = world.hosts
     old.kill()
-    old.start(protocol=11)
+    old.start(protocol=12)
     world.run(1)
     world.hire(old)
     world.hire(client, "--role", "client")

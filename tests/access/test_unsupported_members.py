@@ -1,4 +1,4 @@
-"""A member from before 1.9.0 is reported. Only a running one holds anything back."""
+"""A member from before 2.0.0 is reported. Only a running one holds anything back."""
 
 from types import SimpleNamespace
 
@@ -6,7 +6,6 @@ import pytest
 
 from actors.control.reports.status.unsupported_members import unsupported_members
 from smeg import messages as m
-from smeg.errors import LocalError
 from smeg.sso.settings import Folders
 from smeg.sso.setup import find_warnings
 from smeg.util.replacing import replace
@@ -15,8 +14,7 @@ from tests.mesh.admins_world import MESH
 
 pytestmark = pytest.mark.slow
 
-GOSSIP_OF_1_8 = 11
-STAFF_ONLY = "allow:\n- {from: non-guests}\n"
+GOSSIP_OF_1_9 = 12
 INVITE_GUEST = "invite", "--owner", "priya", "--reach", "laptop:ssh"
 
 
@@ -27,7 +25,7 @@ def world():
     admin, old, laptop = world.hosts
     old.configured_name = "old"
     old.kill()
-    old.start(protocol=GOSSIP_OF_1_8)
+    old.start(protocol=GOSSIP_OF_1_9)
     laptop.reset("laptop")
     world.hire(old)
     world.hire(laptop)
@@ -52,7 +50,7 @@ def test_a_running_one_is_a_problem_until_it_is_upgraded(world):
     admin, old, _ = world.hosts
     ((place, problem),) = reported(admin).items()
     assert place == ("problems", "unsupported-version")
-    assert problem["message"].endswith("may ignore rules, expiries and evictions: old")
+    assert problem["message"].endswith("may ignore rules, expiries and evictions, and let guests in: old")
     old.restart()
     assert world.run(30, lambda: not reported(admin))
 
@@ -109,35 +107,25 @@ def test_rules_status_lists_it_as_unable(world):
     admin.do("rules-apply", text="allow: [{from: all}]")
     world.run(2)
     (row,) = (row for row in admin.rules()["members"] if row["state"] != "enforced")
-    assert (row["name"], row["state"], "1.9.0" in row["problem"]) == ("old", "cannot", True)
+    assert (row["name"], row["state"], "before 2.0.0" in row["problem"]) == ("old", "cannot", True)
 
 
-def test_non_guests_is_refused_while_it_runs(world):
+def test_nobody_becomes_a_guest_while_it_runs(world):
     admin = world.hosts[0]
-    (mistake,) = admin.dashboard.rules(MESH, admin.runtime.wall()).check(STAFF_ONLY)["mistakes"]
-    assert (mistake["line"], "1.9.0: old;" in mistake["message"]) == (2, True)
-    with pytest.raises(LocalError) as caught:
-        admin.do("rules-apply", text=STAFF_ONLY)
-    assert caught.value.problem.code == "old-version"
-    assert "old: its version from before 1.9.0" in admin.refuses(*INVITE_GUEST)["message"]
-    assert admin.rules()["text"] is None
+    tablet = admin.add_device("tablet")
+    makers = ("invite",), ("device", "add", "phone"), ("device", "add", "phone", "--peer", "old"), ("grant", "laptop")
+    commands = [INVITE_GUEST, *((*maker, "--tag", "guest") for maker in (*makers, ("grant", tablet)))]
+    for command in commands:
+        error = admin.refuses(*command)
+        assert (error["code"], error["message"].endswith("before 2.0.0: old")) == ("old-version", True), command
+    assert admin.shows("list-tokens")["tokens"] == []
+    assert [(row["name"], row["tags"]) for row in admin.shows("device", "list")["devices"]] == [("tablet", [])]
 
 
 def test_an_offline_one_holds_back_no_guest(world):
     admin = world.hosts[0]
     switch_off(world)
     assert admin.does(*INVITE_GUEST)["token"]
-
-
-def test_a_possible_lockout_is_named_before_it_returns_and_afterwards(world):
-    admin, old, _ = world.hosts
-    switch_off(world)
-    (row,) = admin.dashboard.rules(MESH, admin.runtime.wall()).check(STAFF_ONLY)["unable"]
-    assert "may refuse everybody" in row["problem"]
-    admin.do("rules-apply", text=STAFF_ONLY)
-    old.start(protocol=GOSSIP_OF_1_8)
-    assert world.run(30, lambda: ("problems", "unsupported-version") in reported(admin))
-    assert "may refuse everybody" in reported(admin)["problems", "unsupported-version"]["message"]
 
 
 def test_expiries_and_revocations_warn_of_it(world):

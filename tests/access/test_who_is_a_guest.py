@@ -133,17 +133,6 @@ def test_after_her_expiry_the_next_machine_needs_its_own_until_she_is_evicted():
     assert warnings(admin, owner="priya") == []
 
 
-def test_a_guest_is_refused_while_a_member_runs_1_9():
-    world = Company(2)
-    admin, old = world.hosts
-    old.kill()
-    old.start(protocol=12)
-    world.hire(old)
-    for command in (("invite",), ("device", "add", "phone"), ("device", "add", "phone", "--peer", old.name)):
-        assert admin.refuses(*command, "--tag", "guest")["code"] == "old-version"
-    assert (admin.shows("list-tokens")["tokens"], admin.shows("device", "list")["devices"]) == ([], [])
-
-
 def test_only_without_rules_does_a_temporary_non_guest_get_a_warning():
     admin = Company(1).hosts[0]
     assert warnings(admin, lasts=60) == []

@@ -10,7 +10,6 @@ from smeg.acl.editing import with_rule
 from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import INTERNET_ENTITY, Entity, Kind
 from smeg.acl.exit_access import allowed_exits, keys_of
-from smeg.acl.exit_checks import enforcers_of_via
 from smeg.acl.owner_access import reached_by_owners
 from smeg.acl.services import read_service
 from smeg.acl.signed_rules import CheckedRules, check
@@ -160,7 +159,3 @@ def test_a_draft_gets_via_all_only_beside_another_via() -> None:
     assert "via" not in plain
     limited, _ = with_rule("allow: []", "ada", "internet", (), "office")
     assert with_rule(limited, "ada", "internet", (), "all")[0] == f"{limited}  - {STAFF}\n"
-
-
-def test_exit_nodes_and_the_peers_of_their_devices_must_know_via() -> None:
-    assert enforcers_of_via(ENTITIES) == {key(name) for name in ("office", "cheap", "spare", "peer")}

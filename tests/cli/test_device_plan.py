@@ -22,10 +22,10 @@ PEER = {
     "private_ipv6": ["fd51::/64", "fd62::/64"],
 }  # fmt: skip
 HOST = {
-    "addresses": ["192.168.1.10", "198.51.100.9"], "routed": [HOME, GARAGE], "resolvers": ["127.0.0.53", RESOLVER],
+    "addresses": ["192.168.1.10", "198.51.100.9"], "routed": [HOME, GARAGE], "resolvers": [],
     "search_domains": ["work.smeg", "lan"], "runs_dns_server": False, "has_device_dns": False,
     "has_outside_domains": False, "has_public_port": False, "forwards_ipv6": True, "offers_exit": False,
-    "public_dns": "9.9.9.9",
+    "public_dns": "",
 }  # fmt: skip
 DEVICE = {
     "name": "phone", "endpoint": "203.0.113.7:51820", "options": FileOptions().fields(), "exit": False, "namesakes": [],
@@ -177,7 +177,7 @@ def test_a_node_behind_nat_gives_the_command_for_a_reachable_peer(endpoint):
 
 @pytest.mark.parametrize("is_remote", [False, True])
 @pytest.mark.parametrize("endpoint", ["198.51.100.9", "203.0.113.7", "home.test"])
-def test_a_file_names_only_the_peer_without_a_remark_although_a_peer_with_1_9_offers_more(endpoint, is_remote):
+def test_a_file_names_only_the_peer_without_a_remark(endpoint, is_remote):
     planned = replace(plan(endpoint=endpoint), is_remote=is_remote)
     assert planned.dns_servers == ("mesh",)
     assert "DNS" not in " ".join((*other_warnings(planned), *notes(planned)))

@@ -36,7 +36,7 @@ def notes(view: MeshView) -> list[str]:
     [
         (OwnRecord("other"), __version__, False),
         (OwnRecord("other", version="10.0.0rc1"), "10.0.0rc1", False),
-        (OwnRecord("other", version="1.9.10"), "1.9.10", True),
+        (OwnRecord("other", version="2.0.10"), "2.0.10", True),
         (OwnRecord("other", version="", protocol=6), "1.2.0", False),
         (OwnRecord("other", version="", protocol=1), "0.1.0", False),
         (OwnRecord("other", version="", protocol=3), None, False),
@@ -53,7 +53,7 @@ def test_members_has_the_version_and_status_notes_an_older_one_that_is_supported
 
 
 def test_a_dead_member_has_a_date_and_needs_no_upgrade() -> None:
-    view = view_with(OwnRecord("other", version="1.9.0"))
+    view = view_with(OwnRecord("other", version="2.0.0"))
     view.update(m.DeadSinceChanged(MESH.id, {OTHER.key: WALL - 60}), OWN.key)
     assert column(view, "dead_since") == {"own": None, "other": None}
     view.update(m.LivenessChanged(MESH.id, None, frozenset({OTHER.key})), OWN.key)

@@ -95,11 +95,11 @@ def the_next_daemon_replaces_one_copy_after_the_other() -> None:
         assert [_copies(each) for each in _holders()] == [{TABLE}]
 
 
-def an_orphan_ends_by_itself_when_a_daemon_that_knows_no_orphans_has_loaded_its_tables() -> None:
+def an_orphan_ends_by_itself_when_a_daemon_that_cannot_see_it_has_loaded_its_tables() -> None:
     orphan = _orphan_of_a_crash()
     subprocess.run(["nft", replacement_script("inet", MESH, open_filter(MESH).chains)], check=True)
     wait_for_value("the orphan's copies", lambda: _copies(orphan.pid), {TABLE}, 10)
-    sh(f"nft add table inet {TABLE}.held")
+    sh(f"nft add table inet {TABLE}.1.held")
     _wait_for_end(orphan)
 
 
@@ -189,7 +189,7 @@ def a_holder_that_could_not_be_started_is_started_for_the_same_table_later() -> 
 CHECKS = (
     after_a_crash_the_copies_outlast_firewall_reloads_until_the_interfaces_are_gone,
     the_next_daemon_replaces_one_copy_after_the_other,
-    an_orphan_ends_by_itself_when_a_daemon_that_knows_no_orphans_has_loaded_its_tables,
+    an_orphan_ends_by_itself_when_a_daemon_that_cannot_see_it_has_loaded_its_tables,
     the_next_daemon_kills_an_orphan_that_hangs,
     lifting_the_kill_switch_leaves_the_rest_of_the_copies,
     lifting_the_kill_switch_after_a_flush_leaves_the_rest_of_the_copies,

@@ -1,4 +1,4 @@
-"""Signs the annex with which 1.9.0 and earlier evict devices. Today's daemon only reads it."""
+"""Signs the annex with which 1.9.0 and earlier evicted devices. Today's daemon only reads it."""
 
 import orjson
 

@@ -334,7 +334,7 @@ class EmulatedClients:
                 return
             case PayloadKind.DOCUMENTS:
                 self._known.read_documents(payload)
-            case PayloadKind.STATE_PART | PayloadKind.FULL_STATE:
+            case PayloadKind.STATE_PART:
                 if client.introduction is not None:
                     self._known.read_documents(PayloadKind.DOCUMENTS.value + client.introduction[1:])
                     client.introduction = None

@@ -8,6 +8,7 @@ import pytest
 from actors.membership import core as membership
 from actors.membership import repair_sessions
 from actors.membership.core import Membership
+from actors.membership.state_transfer import PartHeader
 from smeg import messages as m
 from smeg.crdt.document_store import DocumentStore
 from smeg.crdt.introduction import introduction_payload
@@ -40,7 +41,8 @@ def test_of_many_records_of_one_author_in_a_window_only_the_newest_is_pushed_on(
 def test_the_initial_state_is_stored_but_not_spread() -> None:
     made = core()
     newest = TALKER.record(2, OwnRecord("newest"))
-    out = made.handle(received(TALKER, pack(PayloadKind.FULL_STATE, [newest.raw])), 1.0)
+    header = PartHeader(EMPTY, index=0, member_parts=1, total=1)
+    out = made.handle(received(TALKER, header.with_documents(pack(PayloadKind.DOCUMENTS, [newest.raw]))), 1.0)
     out += [*made.settle(1.0), *made.settle(1.0 + RUMOUR_WINDOW)]
     assert [message.documents for message in out if isinstance(message, m.DocumentsLearned)] == [(newest.raw,)]
     assert not [message for message in out if isinstance(message, m.Spread)]

@@ -17,8 +17,7 @@ from smeg import messages as m
 from smeg.crdt.document_store import DocumentStore
 from smeg.errors import RemoteError
 from smeg.model.membership.initial_sync import InitialSync
-from smeg.util.replacing import replace
-from smeg.wire.payloads import MAX_PAYLOAD, PayloadKind, chunks, pack, unpack
+from smeg.wire.payloads import MAX_PAYLOAD, PayloadKind, pack, unpack
 from tests.helpers.builders import VERIFIER, WALL, Invite, MadeMesh, Node, NodeStore
 
 MESH = MadeMesh("first state")
@@ -47,22 +46,8 @@ def past() -> NodeStore:
     return store
 
 
-def todays_state() -> list[bytes]:
+def whole_state() -> list[bytes]:
     return StateTransfer(PEER.key, past().store).payloads_for(past().members[NEWCOMER.key])
-
-
-def unnumbered_state() -> list[bytes]:
-    """In the worst order: all records come before the removals."""
-    replica, chain = past().replica, past().store.chain
-    records = [record.raw for record in replica.records.values()]
-    removes = [each.raw for each in (*replica.admin_documents.values(), *replica.leaves.values())]
-    annexes = [annex.raw for node in replica for annex in replica.sorted_annexes(node)]
-    bundles = [bundle for _, bundle in chain.bundles(chain.credentials)]
-    groups = ([raw for bundle in bundles[at : at + 50] for raw in bundle] for at in range(0, len(bundles), 50))
-    certificates = [pack(PayloadKind.FULL_STATE, group) for group in groups]
-    # Unreadable documents fill each payload, as those of a large mesh would.
-    padded = [payload + pack(PayloadKind.FULL_STATE, [bytes(40_000)])[1:] for payload in certificates]
-    return [*padded, *chunks(PayloadKind.FULL_STATE, [*records, *removes, *annexes, *[bytes(8000)] * 7])]
 
 
 class Newcomer:
@@ -91,7 +76,7 @@ class Newcomer:
 
 @pytest.mark.slow
 def test_the_members_come_first_and_nobody_else_ever_counts() -> None:
-    newcomer, (numbers, first, *rest) = Newcomer(), todays_state()
+    newcomer, (numbers, first, *rest) = Newcomer(), whole_state()
     newcomer.receive(numbers, first)
     snapshot = newcomer.snapshots()[-1]
     assert PEER.key in snapshot.members
@@ -106,7 +91,7 @@ def test_the_members_come_first_and_nobody_else_ever_counts() -> None:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_parts_may_overtake_each_other_and_come_twice(seed: int) -> None:
-    newcomer, payloads = Newcomer(), todays_state()
+    newcomer, payloads = Newcomer(), whole_state()
     assert max(map(len, payloads)) <= MAX_PAYLOAD
     last, *others = Random(seed).sample(payloads[1:], len(payloads) - 1)
     newcomer.receive(*others, others[0])
@@ -117,41 +102,24 @@ def test_parts_may_overtake_each_other_and_come_twice(seed: int) -> None:
     assert newcomer.core.store.replica == past().replica
 
 
-def test_an_unnumbered_state_counts_when_its_removals_are_over() -> None:
-    newcomer, (*most, last) = Newcomer(), unnumbered_state()
-    newcomer.receive(*most[:-1])
-    assert newcomer.snapshots()[-1].members.keys() <= {PEER.key, NEWCOMER.key}
-    newcomer.receive(most[-1], last, pack(PayloadKind.RANGE_DIGESTS, []))
-    assert newcomer.saw_only_members()
-    assert newcomer.snapshots()[-1].initial_sync is InitialSync.COMPLETE
-    assert newcomer.snapshots()[-1].members.keys() == past().members.keys()
-
-
-def test_a_newcomer_with_an_unsupported_record_gets_numbered_parts_too() -> None:
-    member = past().members[NEWCOMER.key]
-    unsupported = replace(member, record=replace(member.record, protocol=6))
-    transfer = StateTransfer(PEER.key, past().store)
-    assert transfer.payloads_for(unsupported) == transfer.payloads_for(member)
-
-
 def test_no_record_is_sent_before_its_removal() -> None:
     member_payloads, others = past().store.repair.full_state((PEER.key, NEWCOMER.key), past().members, reserved=0)
     for payloads in ([*member_payloads, *others], past().store.repair.documents(past().replica)):
         store = NodeStore(MESH.id)
         for kind, items in map(unpack, payloads):
-            assert kind in (PayloadKind.FULL_STATE, PayloadKind.DOCUMENTS)
+            assert kind is PayloadKind.DOCUMENTS
             store.take(items)
             assert store.members.keys() <= {*past().members, *past().roster.quarantined}
         assert store.replica == past().replica
 
 
 def test_a_lost_payload_is_noticed_and_waited_for_only_so_long() -> None:
-    newcomer, (numbers, first, _, *rest) = Newcomer(), todays_state()
+    newcomer, (numbers, first, _, *rest) = Newcomer(), whole_state()
     newcomer.receive(numbers, first, *rest)
     assert newcomer.wait(INTERRUPTED_AFTER - 0.1) is InitialSync.UNDER_WAY
     assert newcomer.wait(INTERRUPTED_AFTER) is InitialSync.INTERRUPTED
     assert newcomer.wait(INTERRUPTED_AFTER + OVERDUE_AFTER) is InitialSync.OVERDUE
-    newcomer.receive(*todays_state())
+    newcomer.receive(*whole_state())
     assert newcomer.snapshots()[-1].initial_sync is InitialSync.COMPLETE
 
 

@@ -126,7 +126,7 @@ def test_a_failure_has_none_of_the_members_words(answer, code):
     assert "planted" not in repr(problem)
 
 
-def test_offline_members_and_those_with_1_9_are_not_asked():
+def test_offline_members_and_unsupported_ones_are_not_asked():
     fleet = Fleet()
     fleet.laptop.kill_daemon()
     fleet.run(60)

@@ -16,7 +16,6 @@ from smeg.model.storage.stored_mesh import StoredMesh
 from tests.helpers.builders import VERIFIER, WALL, MadeMesh, Node
 
 DAY = 24 * 3600
-GOSSIP_OF_1_9 = 12
 
 
 class UntracedWorld(World):
@@ -89,9 +88,3 @@ def only_via(host: Host, token: str) -> str:
         contacts = (Contact(host.station.curve, tuple(parse_endpoint(each) for each in row["endpoints"])),)
     written = write_token(read.name, read.admin.document, read.invite.document, read.seed, contacts)
     return written.reveal().decode()
-
-
-def run_1_9(host: Host) -> None:
-    host.kill()
-    host.start(protocol=GOSSIP_OF_1_9)
-    host.world.run(20)

@@ -15,6 +15,7 @@ from smeg.problems.first_checked import NEW_CHECKS, OWN_FAILURES, was_undetected
         ("misrouted", "1.10.0", True),
         ("misrouted", "2.0.0", False),
         ("misrouted", "10.0.0", False),
+        ("unsupported-version", "2.0.0", True),
         ("actor-stuck", "1.8.0", False),
         ("mesh-damaged", "1.8.0", False),
         ("an-unexpected-error", "1.8.0", False),

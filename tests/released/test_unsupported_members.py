@@ -1,4 +1,4 @@
-"""A member with 1.8.0 is reported as unsupported, but is treated like any other, and can be upgraded."""
+"""A member with 1.9.0 is reported as unsupported, prevents new guests while it runs, and can be upgraded."""
 
 import signal
 
@@ -9,7 +9,8 @@ from tests.helpers.nodes import Node, form_mesh, make_world, wait_for, wait_for_
 from tests.released import programs
 
 pytestmark = pytest.mark.long
-UNSUPPORTED = 9
+UNSUPPORTED = 10
+INVITE_GUEST = "invite", "--owner=priya", "--reach=server:ssh"
 MESH = "home"
 
 
@@ -27,7 +28,7 @@ def world():
 
 @pytest.fixture
 def nodes(world, release):
-    """An admin and a server of today, and the member `attic` with 1.8.0."""
+    """An admin and a server of today, and the member `attic` with 1.9.0."""
     made = [Node(world.host(name), world.wireguard(), restartGrace=1) for name in ("admin", "server", "attic")]
     admin, server, attic = made
     admin.start()
@@ -64,10 +65,13 @@ def test_a_running_one_is_a_problem_until_it_is_upgraded(nodes):
     status = admin.cli("status", check=False)
     assert status.returncode == 3
     assert "attic" in reports(admin)["problems", "unsupported-version"]["message"]
+    refusal = admin.cli(*INVITE_GUEST, check=False)
+    assert (refusal.returncode, "attic" in refusal.stderr) == (1, True)
 
     attic.stop(signal.SIGUSR1)  # `service restart` sends this signal.
     attic.start()
     wait_until_upgraded(nodes)
+    admin.cli(*INVITE_GUEST)
 
 
 def test_an_offline_one_is_a_note_holds_nothing_back_and_returns_upgraded(nodes):
@@ -79,7 +83,7 @@ def test_an_offline_one_is_a_note_holds_nothing_back_and_returns_upgraded(nodes)
     assert "forget" in note["hint"]
     assert admin.cli("status", check=False).returncode == 0
 
-    # 1.8.0 does not know `non-guests`, so these rules would be refused while it runs.
+    admin.cli(*INVITE_GUEST)
     admin.cli("rules", "apply", "-", "--yes", input="allow: [{from: non-guests}]")
     wait_for("the server has the rules", lambda: "non-guests" in (server.call("rules", mesh=MESH)["text"] or ""), 30)
 

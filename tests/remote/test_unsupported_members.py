@@ -17,7 +17,7 @@ from smeg.errors import LocalError
 from tests.cli.complete_answers import completed
 from tests.remote.samples import install_here
 
-UNSUPPORTED, SUPPORTED = 11, 12
+UNSUPPORTED, SUPPORTED = 12, 13
 Upgrade = Callable[..., Result]
 
 

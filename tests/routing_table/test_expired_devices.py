@@ -14,7 +14,7 @@ from tests.helpers.builders import WALL
 from tests.routing_table.routed_meshes import Daemon, Meshes
 
 PHONE_KEY = b"p" * 32
-GOSSIP_OF_1_8 = 11
+GOSSIP_OF_1_9 = 12
 
 
 class World(Meshes):
@@ -32,7 +32,7 @@ class World(Meshes):
     def members(self, mesh: str) -> Members:
         members = super().members(mesh)
         member = members[self.unsupported]
-        return members.change({member.key: replace(member, record=replace(member.record, protocol=GOSSIP_OF_1_8))})
+        return members.change({member.key: replace(member, record=replace(member.record, protocol=GOSSIP_OF_1_9))})
 
     def _deliver(self, daemon: Daemon, message: object) -> None:
         if isinstance(message, m.FactsChanged):

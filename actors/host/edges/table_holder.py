@@ -29,8 +29,7 @@ from contextlib import suppress
 LIFT_SIGNAL = signal.SIGUSR1
 _LIBRARY = "libnftables.so.1"
 _READ_BYTES = 65536
-_COPY_NAME = re.compile(r"(.+?)(?:\.(\d+))?\.held")
-"""The copies of release 1.9 have no PID."""
+_COPY_NAME = re.compile(r"(.+)\.(\d+)\.held")
 # From linux/netlink.h, linux/rtnetlink.h and linux/netfilter/nf_tables.h.
 _NETLINK_NETFILTER = 12
 _RTMGRP_LINK = 1 << 0
@@ -51,9 +50,9 @@ def copy_name(table: str, holder: int) -> str:
 
 
 def parse_copy_name(name: str) -> tuple[str, int]:
-    """The inverse of `copy_name`. What the name does not tell is "" or 0."""
+    """The inverse of `copy_name`. "" and 0 for the name of another table."""
     found = _COPY_NAME.fullmatch(name)
-    return (found[1], int(found[2] or 0)) if found else ("", 0)
+    return (found[1], int(found[2])) if found else ("", 0)
 
 
 def table_handles() -> dict[str, int]:

@@ -20,7 +20,7 @@ from smeg.acl.services import read_service
 from smeg.acl.verdicts import Evaluator
 from smeg.commands import names as commands
 from smeg.dns.external_domains import endpoint_names
-from smeg.dns.record_warnings import access_denied_warning, incomplete_name_warnings, old_version_warnings
+from smeg.dns.record_warnings import access_denied_warning, incomplete_name_warnings
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import MAX_TIME
 from smeg.documents.keys import NodeKey
@@ -58,7 +58,6 @@ class DnsRecordCommands:
         warnings = incomplete_name_warnings(self._context.facts, record, self._directory.mesh_name, self._zone)
         documents, response = self._write(record.key, record)
         response["warnings"] += warnings
-        response["warnings"] += old_version_warnings(self._context.facts, record)
         return self._with_ended_services(record.key, documents, response)
 
     @method_handles(commands.ADD_SERVICE_ADDRESS)

@@ -432,9 +432,6 @@ def _show_status(result: RulesInForce) -> None:
         print_labelled("hint", hint, "cyan")
     for spoofing_warning in result["unproven"]:
         print_labelled("note", spoofing_warning, "yellow")
-    if older := first_few(result["ignoring_via"]):
-        note = f"these run 1.9.0, which ignores rules with `via`, so they may be left without internet: {older}"
-        print_labelled("note", note, "yellow")
     _show_guests(result)
     _show_lagging(result)
 

@@ -55,8 +55,8 @@ def watch_code(port: int, number: int, seconds: float, on_death: Callable[[], No
     except OSError as error:
         raise LocalError("code-failed", "the process that serves codes has ended", "try again") from error
     if not _request(connection, {"watch": number}):
-        connection.close()  # A server of 1.9 may outlive an upgrade, and reports no outcome.
-        return
+        connection.close()
+        raise LocalError("code-failed", "the process that serves codes did not answer", "try again")
 
     def wait() -> None:
         outcome: Mapping[str, bool] = {}

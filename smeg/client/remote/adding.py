@@ -205,7 +205,9 @@ class AddJob:
 
         is_token_used = False
         try:
-            up = self._run_up("-", token=token["token"])  # "-" reads the token from standard input.
+            domains = () if token["guest"] else domains_for_newcomers(self._local.ask, self._mesh)
+            options = (f"--accept-names={domain}" for domain in domains)
+            up = self._run_up("-", *options, token=token["token"])  # "-" reads the token from standard input.
             is_token_used = not up.already
         except LocalError as error:
             if forwarded is None and error.problem.code == "no-answer":
@@ -217,8 +219,9 @@ class AddJob:
         finally:
             if not is_token_used:
                 self._cancel_token(token["id"])
-        if not token["guest"]:
-            self._accept_domains()
+        if up.accepted_names:
+            self._notes.append(f"it accepts the mesh's names in {', '.join(up.accepted_names)}")
+        self._notes += [problem.message for problem in up.refused_names]
         return up
 
     def _cancel_token(self, token: str) -> None:
@@ -237,8 +240,8 @@ class AddJob:
             host = host if address.is_unspecified else str(address)
         return Endpoint(host, int(self._local.ask(STATUS({}))["gossip"]["port"]))
 
-    def _run_up(self, argument: str, token: str = "") -> _UpOutput:
-        arguments = ["up", "--no-invite", argument]
+    def _run_up(self, *given: str, token: str = "") -> _UpOutput:
+        arguments = ["up", "--no-invite", *given]
         if self._request.name:
             arguments.append(f"--name={self._request.name}")
         # The new node must not ping first: the local NAT would drop that, and the tunnel would fall back to TCP.
@@ -264,21 +267,6 @@ class AddJob:
         if up.ipv4:
             self._notes.append(f"its IPv4 address is {up.ipv4}")
         return up.changed
-
-    def _accept_domains(self) -> None:
-        """A step of its own, because 1.9.0 refuses the option, and can join without it."""
-        domains = domains_for_newcomers(self._local.ask, self._mesh)
-        if not domains:
-            return
-        options = f"--mesh={self._request.mesh['name']}", *(f"--accept-names={domain}" for domain in domains)
-        try:
-            up = self._machine.cli(_UpOutput, "up", "--no-invite", "--no-ping", *options, seconds=_UP_SECONDS)
-        except LocalError as error:
-            self._notes.append(f"it does not accept the names in {', '.join(domains)}: {error}")
-            return
-        if up.accepted_names:
-            self._notes.append(f"it accepts the mesh's names in {', '.join(up.accepted_names)}")
-        self._notes += [problem.message for problem in up.refused_names]
 
     def _status(self) -> _StatusOutput:
         return self._machine.cli(_StatusOutput, "status", self._mesh)

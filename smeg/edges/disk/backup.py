@@ -16,7 +16,6 @@ import tarfile
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, suppress
-from itertools import filterfalse
 from pathlib import Path
 from shutil import rmtree
 from typing import NamedTuple
@@ -50,8 +49,6 @@ from smeg.util.replacing import replace
 STAGING_FOLDER = ".restoring"
 COMMITTED_FOLDER = ".restored"
 _MESH_FOLDER = re.compile(r"[a-z0-9][a-z0-9.-]{0,79}")
-_FIRST_PART = re.compile(r".*\.key(\.next)?|api\.token|(.*/)?(exit|shares|mesh|manifest|devices)\.json")
-"""The files that 1.9.0 accepts. The others follow as a second tar archive, which it does not read."""
 
 
 class _RestoredMesh(NamedTuple):
@@ -74,15 +71,10 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
         try:
             documents.copy(database)
             descriptor = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE_FILE)
-            names = sorted(_archived_files(folder))
-            with open(descriptor, "wb") as file:
-                with tarfile.open(fileobj=file, mode="w") as tar:
-                    for name in filter(_FIRST_PART.fullmatch, names):
-                        tar.add(folder / name, name)
-                    tar.add(database, DATABASE)
-                with tarfile.open(fileobj=file, mode="w") as tar:
-                    for name in filterfalse(_FIRST_PART.fullmatch, names):
-                        tar.add(folder / name, name)
+            with open(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w") as tar:
+                for name in sorted(_archived_files(folder)):
+                    tar.add(folder / name, name)
+                tar.add(database, DATABASE)
         except BaseException:
             target.unlink(missing_ok=True)
             raise
@@ -210,6 +202,7 @@ def _unpack(archive: bytes, folder: Path) -> None:
 
 def _files_in(archive: bytes) -> Iterator[tuple[str, bytes]]:
     try:
+        # A backup of 2.0.0 consists of two archives, and zeros end the first.
         with tarfile.open(fileobj=io.BytesIO(archive), mode="r:", ignore_zeros=True) as tar:
             for member in tar:
                 is_plain_file = member.isfile() and not member.issparse()

@@ -3,7 +3,7 @@
 The first binding of a name wins, so that members and LAN hosts cannot hijack each other (`actors/dns/short_names.py`).
 
 `names` has an empty owner for each name of the host's resolver, and `resolvers` has its `ResolverKind`, if that is
-known. Release 1.9.0 would take any other owner for a mesh that it has left, and give the name to a member.
+known.
 """
 
 from collections.abc import Mapping

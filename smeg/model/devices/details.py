@@ -46,8 +46,7 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     disabled: bool = False
     """A disabled device keeps its name and its addresses, but can only resolve public names."""
     withheld_spare: bytes = b""
-    """Holds `spare_wireguard` while the device is disabled and that field is empty. That is the stored form, from which
-    1.9.0 restores the key when it enables the device."""
+    """Holds `spare_wireguard` while the device is disabled and that field is empty, as the stored form has it."""
     typed_name: str = ""
     """The name as the user wrote it, if that differs from its DNS label."""
     remote: bool = False

@@ -3,8 +3,8 @@
 - A mesh-wide setting has the device's WireGuard key in its name. It stays in force after its admin has left.
 - An annex, a signed document that the admin's node gossips under `LABEL`, lists the keys. It has the admin's
   certificate and signature, and ends with the node's membership. It does not show when it was signed, so it ends with
-  the admin's removal, too. The removal copies it into settings. Only 1.9.0 and earlier write this form, and evictions
-  from before 1.4.0 have no other.
+  the admin's removal, too. The removal copies it into settings. Only versions before 2.0 wrote this form, and
+  evictions from before 1.4.0 have no other.
 
 Every member drops an evicted device, even if the device's own peer does not.
 """

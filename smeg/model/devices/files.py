@@ -45,7 +45,7 @@ class FileInputs(Struct, frozen=True, omit_defaults=True):
     """The DNS search domain, `MESH.ZONE`."""
     networks: Annotated[tuple[_Text, ...], Meta(max_length=MAX_NETWORKS)] = ()
     """The networks in AllowedIPs, without the mesh's IPv4 network. Empty for a full tunnel. A file from before 2.0 is
-    told by the lack of the mesh's IPv6 prefix here, which works even if a peer with 1.9.0 has stored a newer file."""
+    told by the lack of the mesh's IPv6 prefix here."""
     endpoint: _Text = ""
     spare_endpoint: _Text = ""
     spare_address: _Text = ""

@@ -4,8 +4,7 @@ The reports also decide failover. A device may have a primary and a spare peer. 
 `epoch` serves it, and the primary if both are equal. When the device connects to the one that does not serve it, that
 peer takes over by raising its epoch above the other's. No clocks are compared, and the other peer need not be alive.
 
-As in 1.9.0, the annex `LABEL` has the devices that are in the peer's device list (`listed`).
-The others are spread over `_SHARDS`.
+The annex `LABEL` has the devices that are in the peer's device list (`listed`). The others are spread over `_SHARDS`.
 """
 
 import struct

@@ -30,7 +30,7 @@ _FIRST_NUMBER, _LAST_NUMBER = 0xC001, 0xFFFE
 _HOST_MASK = 0xFFFF
 _DRAWS_PER_PEER = 512
 _DRAWS_FOR_LISTED = 2 * device_list.MAX_LISTED
-"""Listed devices get their addresses from the first draws, and unlisted devices from the others, as in 1.9.0."""
+"""Listed devices get their addresses from the first draws, and unlisted devices from the others."""
 
 
 def address_in_file(device: Device) -> IPv4Address | None:

@@ -88,7 +88,7 @@ class _ReportFields(Struct):
     version: int = 0
     problem: str = ""
     tunnels: bool | None = None
-    """Absent up to release 1.9, whose members keep their tunnels."""
+    """Absent if signed before 2.0, when members kept their tunnels."""
     needs_nftables: bool = False
     lists_addresses: bool = False
 

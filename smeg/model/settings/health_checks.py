@@ -21,7 +21,8 @@ class HealthCheck(Struct, frozen=True):
     """The path for an HTTP GET."""
 
     @property
-    def is_known_to_1_9(self) -> bool:
+    def is_bare(self) -> bool:
+        """Whether it is the default check, or only a path."""
         return not self.scheme and self.port is None
 
     def uses_tls_at(self, port: int) -> bool:
@@ -30,7 +31,7 @@ class HealthCheck(Struct, frozen=True):
 
     def __str__(self) -> str:
         """The inverse of `parse_check`. It is empty for the default check."""
-        if self.is_known_to_1_9:
+        if self.is_bare:
             return self.path
         if self.scheme == "none":
             return "none"

@@ -38,9 +38,7 @@ MAX_REMOVED = 256
 MAX_UNPACKED = 1024 * 1024
 """In bytes."""
 _BRIDGED = b"smeg bridged ip6"
-"""These 16 bytes and a bridged address take the place of a member's key. Nobody can generate a key that begins so.
-1.9.0 drops all records if one target has a new form, and strips new fields when it signs. This one it keeps, as the
-record of a former member."""
+"""These 16 bytes and a bridged address take the place of a member's key. Nobody can generate a key that begins so."""
 _Index = Annotated[int, Meta(ge=0)]
 OptionsByWrite = Mapping[tuple[str, ChangeId], SplitDnsOptions]
 """The options of split DNS domains, by the key and the change id of their writes."""

@@ -5,9 +5,8 @@ address, so that it resolves like any other name. A mesh-wide setting holds the 
 `split_dns_options.py`, an entry is keyed by the record's write, so it lapses when an admin changes or
 removes the record. Entries are immutable, so concurrent versions merge by set union.
 
-There are two such settings. A 1.9.0 admin drops the fields that it does not know when it rewrites the first, which
-would turn the check for a database's primary into one that a standby passes. So an entry with any option of 2.0 is in
-the second, which 1.9.0 only forwards.
+There are two such settings. The first has the entries that use only what 1.9.0 had, and the second all others. Admins
+with 2.0.0 divide them in the same way, and would move an entry back.
 """
 
 import zlib
@@ -86,8 +85,8 @@ class ServiceAddress(Struct, frozen=True):
     @property
     def setting(self) -> str:
         """The name of the setting that holds its entry."""
-        is_known_to_1_9 = self.selection is Selection.ANY and self.check.is_known_to_1_9
-        return SETTING_1_9 if is_known_to_1_9 else SETTING
+        has_no_options = self.selection is Selection.ANY and self.check.is_bare
+        return SETTING_1_9 if has_no_options else SETTING
 
     @property
     def is_ordered(self) -> bool:

@@ -1,13 +1,11 @@
-"""The options of a service: what `replace` keeps and reports, and what a member with 1.9.0 prevents."""
-
-import pytest
+"""The options of a service: what `replace` keeps and reports."""
 
 from actors.mesh.admin import service_definitions
 from smeg.model.settings import service_addresses
 from smeg.model.settings.service_addresses import Selection
 from tests.mesh.admin.services import facts, serve
 from tests.mesh.admins_world import AdminsWorld
-from tests.mesh.worlds import refusal, run_1_9
+from tests.mesh.worlds import refusal
 
 PRIMARY = "http://:8008/primary"
 
@@ -23,7 +21,7 @@ def change(admin, **given):
     return result["changes"]
 
 
-def read_by_1_9(host):
+def in_setting_of_1_9(host):
     versions = facts(host).settings.merged_state(service_addresses.SETTING_1_9).concurrent
     return set(service_addresses.in_force(facts(host).settings.merged_names, versions))
 
@@ -31,7 +29,6 @@ def read_by_1_9(host):
 def test_replace_keeps_what_is_not_given_and_says_what_has_changed():
     admin, other = AdminsWorld(1, hosts=2, admins=1).hosts
     assert serve(admin, "db", "host1", "host2", ports=["5432/tcp"], check=PRIMARY, failback=True)["changes"] == []
-    assert read_by_1_9(other) == set(), "an admin with 1.9.0 could drop the check"
 
     reordered = change(admin, providers=["host2", "host1"])
     assert reordered == ["the providers are now host2, host1, instead of host1, host2"]
@@ -51,23 +48,14 @@ def test_only_replace_changes_an_option_and_balance_excludes_failback():
     assert "excludes" in refusal(admin, "add-service-address", **request, failback=True, balance=True).message
 
 
-def test_a_service_from_1_9_stays_readable_for_it_until_all_have_upgraded(monkeypatch):
-    admin, old = AdminsWorld(3, hosts=2, admins=1).hosts
+def test_a_service_from_1_9_ignores_the_order_and_keeps_its_setting_until_it_gets_an_option(monkeypatch):
+    admin, _ = AdminsWorld(3, hosts=2, admins=1).hosts
     with monkeypatch.context() as admin_with_1_9:
         admin_with_1_9.setattr(service_definitions, "read_selection", lambda *_: Selection.ANY)
         serve(admin, "db", "host1", "host2", check="/up")
     assert not serve(admin, "db", "host2", "host1", check="/up")["changed"]
 
-    run_1_9(old)
-    for option in ({"failback": True}, {"failback": False}, {"balance": True}, {"check": "none"}, {"check": PRIMARY}):
-        assert refusal(admin, "add-service-address", name="db", replace=True, **option).code == "old-version"
     change(admin, providers=["host1"])
-    assert (options(admin), read_by_1_9(admin)) == ((1, ["8080"], "/up", Selection.ANY), {"db"})
-
-
-@pytest.mark.parametrize("removal", [{"failback": False}, {"check": "tcp"}])
-def test_an_option_can_be_removed_while_a_member_runs_1_9(removal):
-    admin, old = AdminsWorld(4, hosts=2, admins=1).hosts
-    serve(admin, "db", "host1", check=PRIMARY, failback=True)
-    run_1_9(old)
-    assert len(change(admin, **removal)) == 1
+    assert (options(admin), in_setting_of_1_9(admin)) == ((1, ["8080"], "/up", Selection.ANY), {"db"})
+    change(admin, failback=False)
+    assert (options(admin), in_setting_of_1_9(admin)) == ((1, ["8080"], "/up", Selection.ORDERED), set())

@@ -16,7 +16,7 @@ from smeg.model.settings.service_addresses import MAX_PROVIDERS
 from smeg.util.replacing import replace
 from tests.mesh.admin.services import LAN, UNCHECKED, facts, offering, remove, serve
 from tests.mesh.admins_world import MESH, AdminsWorld, Member
-from tests.mesh.worlds import refusal, run_1_9
+from tests.mesh.worlds import refusal
 
 
 def certified(viewer: Member, host: Member) -> tuple:
@@ -68,19 +68,6 @@ def test_a_copy_from_1_9_stays_in_the_certificate_and_is_hidden() -> None:
     (renewal,) = (row["detail"] for row in admin.do("history")["entries"] if row["what"] == "changed")
     assert "10.0.0.1/32" in renewal
     assert str(copy) not in renewal
-
-
-def test_with_a_member_of_1_9_providers_can_only_be_removed() -> None:
-    world = AdminsWorld(4, hosts=3, admins=1)
-    admin, first, second = world.hosts
-    serve(admin, "wiki", first.name, second.name, ports=UNCHECKED)
-    run_1_9(second)
-    for name in ("wiki", "shop"):
-        request = {"name": name, "providers": [admin.name], "ports": UNCHECKED, "replace": True}
-        assert refusal(admin, "add-service-address", **request).code == "old-version"
-    serve(admin, "wiki", first.name, ports=UNCHECKED, replace=True)
-    assert offering(admin) == {"wiki": {first.name}}
-    assert remove(admin, "wiki")["changed"]
 
 
 @pytest.mark.slow_variations

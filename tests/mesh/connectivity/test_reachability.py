@@ -407,7 +407,6 @@ def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() 
 
 
 def test_a_quick_refusal_counts_on_a_slow_link() -> None:
-    """It also has no result of a ping, as from a tester with 1.9.0 that has an old record of this node."""
     waited = 2.0
     slow = RoundTrip(0.9, 0.1)
     asker = Reachability(MESH.id, NODES[0].key, Random(1), Random(2).randbytes)
@@ -421,7 +420,7 @@ def test_a_quick_refusal_counts_on_a_slow_link() -> None:
         for message in asked:
             if isinstance(message, m.SendMember):
                 number = unpack(message.payload)[1][0]
-                answer = pack(PayloadKind.DIAL_BACK_RESULT, [number, bytes((False, True, True))])
+                answer = pack(PayloadKind.DIAL_BACK_RESULT, [number, bytes((False, True, True)), b"\0"])
                 received = m.Received(MESH.id, message.channel, message.to, b"", answer, "192.0.2.1", slow)
                 asker.add_result(received, now + waited)
         now = now + waited if asked else at

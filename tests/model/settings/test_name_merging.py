@@ -42,9 +42,9 @@ def test_damaged_details_of_a_forwarded_domain_are_not_read(field: bytes) -> Non
     assert split_dns_options.unpack(zlib.compress(entry % field)) is None
 
 
-def test_a_bridged_address_is_stored_as_a_key_which_1_9_keeps_when_it_signs() -> None:
+def test_a_bridged_address_is_stored_in_the_place_of_a_key() -> None:
     address = IPv6Address("fd12:3456::7")
     as_key = packed_target(address).member
     assert len(as_key) == 32
-    signed_by_1_9 = pack({"erp": RecordWrite("erp", DnsRecord("erp", as_key), (b"a", 1), WALL)})
-    assert unpack(signed_by_1_9) == {"erp": RecordWrite("erp", DnsRecord("erp", address), (b"a", 1), WALL)}
+    stored = pack({"erp": RecordWrite("erp", DnsRecord("erp", as_key), (b"a", 1), WALL)})
+    assert unpack(stored) == {"erp": RecordWrite("erp", DnsRecord("erp", address), (b"a", 1), WALL)}

@@ -24,7 +24,7 @@ from smeg.errors import LocalError
 from smeg.model.membership.annex_table import Annexes
 from smeg.model.membership.name_resolution import ambiguous_name_error, canonical, suggestion
 from smeg.model.membership.published_ports import published_ports
-from smeg.model.settings.owners import GUEST, NAMED, owner_of
+from smeg.model.settings.owners import NAMED, owner_of
 from smeg.model.settings.reaches import ReachItem
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.dns_labels import label_or_text
@@ -43,9 +43,7 @@ class ConnectionCheck:
         expired: frozenset[str] = frozenset(),
         annexes: Annexes | None = None,
         service_addresses: Iterable[ServiceAddress] = (),
-        guest_faults: Mapping[NodeKey, str] | None = None,
     ) -> None:
-        self._guest_faults = guest_faults or {}  # By member: why it may not treat guests as the rules say.
         self._service_addresses = {each.name: each for each in service_addresses}
         self._annexes = annexes or {}
         self._expired = expired  # Ids of entities.
@@ -80,9 +78,6 @@ class ConnectionCheck:
         if reason := self._why_unserved(receiver.entity, services, port):
             return {**response, "allowed": False, "line": None, "rule": "", "reason": reason, "unserved": True}
 
-        if GUEST in sender.entity.tags or sender.entity.is_announced_guest:
-            faults = (fault for key, fault in self._guest_faults.items() if key in receiver.entity.via)
-            response["notes"] += (f"this answer may not hold: {fault}" for fault in faults)
         if verdict.lacks_reach:
             response["notes"].append(self._remedy_for_guest(sender.entity, receiver, destination_name, port))
         elif self._signed.text is None and not verdict.allowed and not verdict.reason:
