@@ -11,10 +11,11 @@ PYTEST_FLAGS ?= -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 LIST ?= $(BUILD)/left-out
 
 bin := .venv/bin
-# The quick tests are the cheap ones outside the slow folders.
+# The quick tests are the cheap ones outside the slow folders. The slow ones repeat the properties with more examples.
 cheap = -m '(not slow or also_quick) and not long and not kernel'
-quick = -m '(not (slow or slow_folder) or also_quick) and not long and not kernel' --ignore-slow-files
-slow = -m '(slow or (slow_folder and not also_quick)) and not long and not kernel'
+quick = -m '(not (slow or slow_folder) or also_quick) and not long and not kernel' --ignore-slow-files \
+  --hypothesis-profile=quick -p no:schemathesis
+slow = -m '(slow or hypothesis or (slow_folder and not also_quick)) and not long and not kernel'
 pytest = $(bin)/python -m pytest $(PYTEST_FLAGS) --ignore tests/machines
 # Each worker imports all tests, and the quick ones seldom wait.
 test: WORKERS = $(shell echo $$(($$(nproc) < 6 ? $$(nproc) : 6)))

@@ -58,11 +58,12 @@ os.unsetenv("COLUMNS")
 gc.set_threshold(20_000)
 
 # Properties are tried with the same examples in every run, so a test that has passed passes again. They have no
-# deadline, because the machine may be busy. `make test-long` tries more examples, and
+# deadline, because the machine may be busy. `make test` tries fewer examples and `make test-long` more, and
 # `pytest --hypothesis-profile=default` looks for new ones.
 settings.register_profile(
     "steady", deadline=None, derandomize=True, max_examples=20, suppress_health_check=[HealthCheck.too_slow]
 )
+settings.register_profile("quick", settings.get_profile("steady"), max_examples=8)
 settings.register_profile("thorough", settings.get_profile("steady"), max_examples=60)
 settings.load_profile("steady")
 

@@ -10,12 +10,12 @@ import pytest
 
 SLOW_FOLDERS = ("api", "budgets", "daemons", "edges", "released", "remote", "sso")
 
-_TESTS = Path(__file__).parents[1]
+_SLOW_PREFIXES = tuple(f"{Path(__file__).parents[1] / folder}/" for folder in SLOW_FOLDERS)
 _MARKED_AS_A_WHOLE = re.compile(r"^pytestmark = \[?pytest\.mark\.(slow|long|kernel)\b", re.MULTILINE)
 
 
 def _is_in_slow_folder(path: Path) -> bool:
-    return any(path.is_relative_to(_TESTS / folder) for folder in SLOW_FOLDERS)
+    return str(path).startswith(_SLOW_PREFIXES)
 
 
 def _may_have_quick_tests(file: Path) -> bool:
