@@ -213,7 +213,7 @@ class ChangingMesh:
         keys = [self._other(), *self.members.rings.preferred_peers(self.own)]
         silent = dict.fromkeys(self.random.sample(keys, 1), m.Silence(0.0, ()))
         roamed = dict.fromkeys(self.random.sample(keys, 1), Endpoint("198.51.100.9", self.random.randint(1, 2)))
-        self.planner.handle(m.TunnelsPolled(MESH, silent, roamed_relays=roamed))
+        self.planner.note_poll(m.TunnelsPolled(MESH, silent, roamed_relays=roamed))
 
     def _use_tcp(self) -> None:
         ports = {self._other(): self.random.randrange(40000, 40003) for _ in range(self.random.randrange(3))}

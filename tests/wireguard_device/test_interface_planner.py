@@ -83,5 +83,5 @@ def test_a_client_seeks_direct_paths_to_silent_peers_but_not_to_silent_clients()
     planner = InterfacePlanner(
         View(HOME.id, own.key, store.members, frozenset(), (), 51820, 1420, 25), LiteralUnderlay(), lambda: WALL
     )
-    planner.handle(m.TunnelsPolled(HOME.id, dict.fromkeys((client.key, OTHER.key), m.Silence(0.0, ()))))
+    planner.note_poll(m.TunnelsPolled(HOME.id, dict.fromkeys((client.key, OTHER.key), m.Silence(0.0, ()))))
     assert planner.view.silent_peers == {OTHER.key}
