@@ -47,6 +47,7 @@ def test_a_failure_does_not_stop_the_others_and_only_the_failed_suite_runs_again
     assert ran(root) == []
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(
     ("changed", "again"),
     [("source.py", ["first", "second"]), ("new.py", ["first", "second"]), ("README.md", ["first"])],

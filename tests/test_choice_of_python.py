@@ -62,6 +62,7 @@ def test_an_old_python_is_refused_with_the_version_that_is_needed(tmp_path: Path
     assert ACCEPTED not in said
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("difference", "prefix", "hidden"),
     [(IN_HOME, "/run/smegmesh", "/home/ann/miniconda3"), ("", "/run/user/7/smegmesh", "/run/user/7/smegmesh")],

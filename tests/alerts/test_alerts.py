@@ -329,6 +329,15 @@ def test_a_failing_disk_is_shown_and_repeats_no_message(home):
 
 
 @pytest.mark.also_quick
+def test_a_webhook_of_the_configuration_hears_an_outage(home):
+    vps, nas, _ = home.hosts
+    vps.settings["notify"] = (webhook_with_options({"url": URL, "after": "10s"}),)
+    restart(vps)
+    nas.crash()
+    home.run(40)
+    assert home.webhook.changes() == [OFFLINE]
+
+
 def test_the_configuration_waits_for_its_members_and_overrules_commands(home):
     vps = home.hosts[0]
     vps.settings["notify"] = (webhook_with_options({"url": URL, "watch": "db", "after": "10s"}),)

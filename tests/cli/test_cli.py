@@ -164,6 +164,7 @@ def test_a_user_who_cannot_start_the_daemon_gets_no_configuration(
     assert "sudo smeg-cli up" in result.stderr
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("stopped", [True, False])
 def test_a_user_at_a_terminal_can_stop_the_removal_of_the_last_admin(daemon: CannedDaemon, stopped: bool) -> None:
     daemon.answers["parting"] = {"losses": [{"code": "last-admin", "message": "the only admin", "hint": "add one"}]}

@@ -239,6 +239,7 @@ def test_new_observers_ping_a_member_whose_observers_have_failed() -> None:
     assert pruned_by(bench, victim, 31) == {True}
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("role", ["peers", "clients"])
 def test_a_configured_grace_needs_no_answers(role: str) -> None:
     bench, victim = stopped_member(role, 3, DetectionConfig(HB, restart_grace=60.0))

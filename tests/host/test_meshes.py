@@ -84,6 +84,7 @@ def test_routes_are_sorted_into_shared_networks_and_other_meshes() -> None:
     assert list(map(str, (*mesh.remote_subnets, *mesh.bridged))) == ["192.168.1.0/24", "2001:db8::/48", "fd0c::/64"]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(("accepting_in", "is_blocked"), [("demo", True), ("work", False)])
 def test_an_exit_that_cannot_be_set_up_blocks_the_hosts_that_would_use_it(accepting_in, is_blocked) -> None:
     world = MeshWithLiar()

@@ -89,6 +89,7 @@ def test_the_members_come_first_and_nobody_else_ever_counts() -> None:
     assert newcomer.core.store.replica == past().replica
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", range(3))
 def test_parts_may_overtake_each_other_and_come_twice(seed: int) -> None:
     newcomer, payloads = Newcomer(), whole_state()

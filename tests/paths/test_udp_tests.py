@@ -300,6 +300,7 @@ def test_a_member_that_only_asks_for_a_handshake_has_not_answered(asked: int, be
     assert PeerStats(None, None, before + 16 * parts, 0).has_answered(before)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("source", ["the peer", "a stranger"])
 def test_udp_is_not_blocked_if_answers_arrive_that_wireguard_refuses(source: str) -> None:
     """That happens after a boot, until the two ends have compared their preshared keys."""

@@ -20,6 +20,7 @@ def with_selection(selection, order=("web", "spare")):
     return world, first, second
 
 
+@pytest.mark.slow_variations
 @either_order
 def test_users_of_a_new_service_take_the_first_provider_even_if_it_reports_last(order):
     world, first, second = with_selection(Selection.ORDERED, order)

@@ -66,6 +66,7 @@ def test_an_evicted_admin_is_removed_as_admin_and_the_last_admin_stays() -> None
     assert refusal(first, "admin-remove", node="host1").code == "last-admin"
 
 
+@pytest.mark.slow
 def test_the_first_admin_is_still_known_after_another_has_changed_what_it_may_do() -> None:
     world, (first, second, third, _) = mesh_of(4)
     second.ask("grant", mesh="demo", node="host1", exit=True, revoke=True)

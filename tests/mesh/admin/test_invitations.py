@@ -22,7 +22,7 @@ def mesh_of(count: int) -> World:
     return world
 
 
-def test_a_cancelonly_viaken_lets_nobody_in_and_its_users_stay() -> None:
+def test_a_cancelled_token_lets_nobody_in_and_its_users_stay() -> None:
     world = mesh_of(4)
     admin, peer, _, late = world.hosts
     token = admin.ask("invite", mesh="demo", uses=3)["token"]
@@ -45,7 +45,8 @@ def test_a_cancelonly_viaken_lets_nobody_in_and_its_users_stay() -> None:
     assert admin.members("demo") == peer.members("demo") == {"host1": "alive", "host2": "alive"}
 
 
-def test_a_cancelonly_viaken_spares_the_members_that_a_former_user_had_admitted() -> None:
+@pytest.mark.slow
+def test_a_cancelled_token_spares_the_members_that_a_former_user_had_admitted() -> None:
     world = mesh_of(3)
     admin, host, joiner = world.hosts
     host.ask("join-mesh", token=admin.ask("invite", mesh="demo", uses=3)["token"])

@@ -169,6 +169,7 @@ def test_of_two_concurrent_definitions_one_wins_and_repeating_it_settles_the_con
     assert "names-conflict" not in away.told("notes")
 
 
+@pytest.mark.slow
 def test_services_avoid_the_sites_and_the_mapped_subnets_in_use() -> None:
     world = AdminsWorld(8, hosts=2, admins=1)
     admin, router = world.hosts

@@ -52,6 +52,7 @@ def test_no_certificate_allows_the_address_of_a_service() -> None:
     assert offer not in allowed(other)
 
 
+@pytest.mark.slow
 def test_a_copy_from_1_9_stays_in_the_certificate_and_is_hidden() -> None:
     world = AdminsWorld(3, hosts=2, admins=1)
     admin, provider = world.hosts
