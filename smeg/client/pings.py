@@ -4,9 +4,9 @@ import re
 import shutil
 import subprocess
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypedDict
+from typing import NamedTuple, TypedDict
 
 from smeg.client.denials import denial_of_ping
 from smeg.client.overlay import Overlay
@@ -37,18 +37,34 @@ class Pinged(Trace, PingSummary):
     """The path to a destination, with the ping statistics."""
 
 
+class Echo(NamedTuple):
+    """The result of one request under userspace networking."""
+
+    address: str
+    rtt_ms: float | None
+    """None without a reply."""
+    error: str = ""
+
+    def __str__(self) -> str:
+        if self.rtt_ms is None:
+            return f"no reply from {self.address}: {self.error}"
+        return f"reply from {self.address}: time={self.rtt_ms:.2f} ms"
+
+
 def ping_destination(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
     """Ping the destination of a `why` response `count` times, and add the statistics. Without a reply, the notes have
     ping's last error and, given `ask`, a denial by the access rules. Raises `LocalError`: `no-ping`, `not-reached`."""
     proxy_socket = None if "interface" in path else Overlay(ask).proxy_socket
     if proxy_socket:
-        *errors, output = ping_without_kernel(proxy_socket, path, count)
+        echoes = list(ping_without_kernel(proxy_socket, path, count))
+        summary = summarise(echoes)
+        errors = [str(echo) for echo in echoes if echo.rtt_ms is None]
     else:
         done = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=c_locale_environment())
-        output = done.stdout.decode(errors="replace")
+        summary = parse_ping_summary(done.stdout.decode(errors="replace"))
         errors = done.stderr.decode(errors="replace").splitlines()
 
-    result: Pinged = {**path, **parse_ping_summary(output)}
+    result: Pinged = {**path, **summary}
     if result["received"]:
         return result
 
@@ -60,26 +76,30 @@ def ping_destination(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
     return result
 
 
-def ping_without_kernel(proxy_socket: str, path: Trace, count: int) -> Iterator[str]:
-    """Ping under userspace networking. Yields a line for each request, and then a summary like that of ping."""
+def ping_without_kernel(proxy_socket: str, path: Trace, count: int) -> Iterator[Echo]:
+    """Ping under userspace networking."""
     _check_has_path(path)
     address = path["destination"]
-    times = []
     began = time.monotonic()
     for number in range(count):
         due_at = began + number  # One request per second.
         time.sleep(max(0, due_at - time.monotonic()))
         try:
-            times.append(1000 * ping_in_mesh(proxy_socket, address, _REPLY_TIMEOUT, is_self_test=False))
-            yield f"reply from {address}: time={times[-1]:.2f} ms"
+            yield Echo(address, 1000 * ping_in_mesh(proxy_socket, address, _REPLY_TIMEOUT, is_self_test=False))
         except OSError as error:
-            yield f"no reply from {address}: {error.strerror or error}"
+            yield Echo(address, None, error.strerror or str(error))
 
-    rtts = ""
-    if times:
-        mean = sum(times) / len(times)
-        rtts = f", rtt min/avg/max = {min(times):.3f}/{mean:.3f}/{max(times):.3f} ms"
-    yield f"{count} packets transmitted, {len(times)} received{rtts}"
+
+def summarise(echoes: Sequence[Echo]) -> PingSummary:
+    """The RTTs are rounded to microseconds, like those of ping."""
+    rtts = [echo.rtt_ms for echo in echoes if echo.rtt_ms is not None]
+    return {
+        "sent": len(echoes),
+        "received": len(rtts),
+        "least_ms": round(min(rtts), 3) if rtts else None,
+        "mean_ms": round(sum(rtts) / len(rtts), 3) if rtts else None,
+        "most_ms": round(max(rtts), 3) if rtts else None,
+    }
 
 
 def _check_has_path(path: Trace) -> None:

@@ -15,10 +15,11 @@ from smeg.client.denials import denial_of_everything, denial_of_ping
 from smeg.client.outside_names import by_name_or_its_address
 from smeg.client.overlay import Overlay
 from smeg.client.pings import (
-    parse_ping_summary,
+    PingSummary,
     ping_command,
     ping_destination,
     ping_without_kernel,
+    summarise,
     without_repeats,
 )
 from smeg.client.port_probe import PortProbeResult, probe_port
@@ -207,14 +208,26 @@ def _show_pings(settings: CliSettings, path: Trace, count: int) -> bool:
     proxy_socket = None if "interface" in path else Overlay(settings.ask).proxy_socket
     if proxy_socket:
         click.echo()
-        for line in ping_without_kernel(proxy_socket, path, count):
-            click.echo(line)
-        return parse_ping_summary(line)["received"] > 0
+        echoes = []
+        for echo in ping_without_kernel(proxy_socket, path, count):
+            click.echo(str(echo))
+            echoes.append(echo)
+        summary = summarise(echoes)
+        click.echo(_summary_line(summary))
+        return summary["received"] > 0
 
     command = ping_command(path, count)
     click.echo()
     exit_status = _ping_at_terminal(command) if sys.stdout.isatty() else subprocess.call(command)
     return exit_status == 0
+
+
+def _summary_line(summary: PingSummary) -> str:
+    """In the words of ping."""
+    counts = f"{summary['sent']} packets transmitted, {summary['received']} received"
+    if not summary["received"]:
+        return counts
+    return f"{counts}, rtt min/avg/max = {summary['least_ms']:.3f}/{summary['mean_ms']:.3f}/{summary['most_ms']:.3f} ms"
 
 
 def _ping_at_terminal(command: list[str]) -> int:

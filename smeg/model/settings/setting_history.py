@@ -113,7 +113,7 @@ def dns_record_lines(versions: Sequence[Setting], member_name: MemberName) -> It
     for write, carriers in containing.items():
         admin, number = write.change
         detail = _describe(write, member_name)
-        summary = detail.removesuffix(f" at {write.key}")  # A service is its own site.
+        summary = _describe(write, member_name, hidden_site=write.key)  # A service is its own site.
         original = next((each for each in carriers if each.by == admin), None)
         if original:
             yield HistoryLine(original, detail, time_and_number=(write.at, number), summary=summary)
@@ -137,14 +137,14 @@ def dated_by_records(lines: Iterable[HistoryLine], times: Mapping[_WriteId, int]
             yield replace(line, time_and_number=(times[line.record_write], number))
 
 
-def _describe(write: RecordWrite, member_name: MemberName) -> str:
+def _describe(write: RecordWrite, member_name: MemberName, hidden_site: str | None = None) -> str:
     name = write.key.removesuffix(".")
     record = write.record
     if record is None:
         return f"{name} is removed"
     target = record.target
     destination = target_text(target, member_name)
-    if isinstance(target, SubnetHost):
+    if isinstance(target, SubnetHost) and target.site != hidden_site:
         destination += f" at {target.site}"
     return f"{name} is forwarded to {destination}" if record.is_forwarded else f"{name} leads to {destination}"
 
@@ -205,10 +205,11 @@ def device_eviction_lines(versions: Sequence[Setting], member_name: MemberName) 
 
 def restriction_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     for each in versions:
-        summary = _describe_restriction(read_restriction(each.value))
-        if each.causal_context is not None and each.causal_context.original is not None:
-            summary += ", signed again"
-        detail = summary.replace("no expiry", "no end")  # Scripts may match the released text.
+        restriction = read_restriction(each.value)
+        is_copy = each.causal_context is not None and each.causal_context.original is not None
+        suffix = ", signed again" if is_copy else ""
+        summary = _describe_restriction(restriction, unlimited="no expiry") + suffix
+        detail = _describe_restriction(restriction, unlimited="no end") + suffix  # Scripts may match the released text.
         if (holder := restrictions.holder_in(each.name)) is not None:
             yield HistoryLine(each, detail, subject=holder.node or holder.invite[:PREFIX_BYTES], summary=summary)
         elif (key := restrictions.device_key_in(each.name)) is not None:
@@ -216,8 +217,8 @@ def restriction_lines(versions: Sequence[Setting], member_name: MemberName) -> I
             yield HistoryLine(each, detail, subject=key, device=key, summary=summary)
 
 
-def _describe_restriction(restriction: Restriction) -> str:
-    parts = ["no expiry" if restriction.ends is None else f"ends {utc_text(restriction.ends)}"]
+def _describe_restriction(restriction: Restriction, unlimited: str) -> str:
+    parts = [unlimited if restriction.ends is None else f"ends {utc_text(restriction.ends)}"]
     if not restriction.exit:
         parts.append("no exit node")
     if restriction.prefixes != ALL_PREFIXES:
