@@ -4,9 +4,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Annotated
 
+import msgspec
 import orjson
+from msgspec import Meta, Struct
 
 from scenarios.runner.results import RunResult
 from scenarios.runner.testbed import Limitation
@@ -65,6 +67,30 @@ class RecordedRun:
     """The trace digest after each second of a simulated run."""
     version: str = __version__
     """The version of smegmesh that wrote the record."""
+
+
+class _Form(Struct):
+    form: object
+
+
+class _Verdict(Struct):
+    line: int
+    about: str
+    held: bool
+
+
+class _Record(Struct):
+    """The fields of a record that a replay reads."""
+
+    version: str
+    source: str
+    script: str
+    world: str
+    nodes: Annotated[int, Meta(ge=MIN_NODES, le=MAX_NODES)]
+    seed: int
+    patience: Annotated[float, Meta(ge=1, le=100)]
+    verdicts: list[_Verdict]
+    marks: tuple[str, ...]
 
 
 def write(path: Path, run: Run, limits: Sequence[Limitation], result: RunResult) -> bool:
@@ -154,34 +180,15 @@ def read(path: Path) -> RecordedRun:
         raise LocalError("bad-record", f"{path} is not JSON: {error}", "see `run --report`") from error
 
     try:
-        if fields["form"] != FORMAT_VERSION:
-            hint = f"this version reads {FORMAT_VERSION}"
-            raise LocalError("bad-record", f"{path} has the form {fields['form']!r}", hint)
-        verdicts = ((_expect(v["line"], int), _expect(v["about"], str), v["held"] is True) for v in fields["verdicts"])
-        marks = tuple(_expect(mark, str) for mark in fields["marks"])
-        return RecordedRun(_parse_run(fields), tuple(verdicts), marks, _expect(fields["version"], str))
-    except (KeyError, TypeError, ValueError) as error:
-        raise LocalError("bad-record", f"{path} is not the record of a run: {error!r}", "see `run --report`") from error
+        form = msgspec.convert(fields, _Form).form
+        if form != FORMAT_VERSION:
+            raise LocalError("bad-record", f"{path} has the form {form!r}", f"this version reads {FORMAT_VERSION}")
+        record = msgspec.convert(fields, _Record)
+        if record.world not in WORLDS:
+            raise ValueError(f"its world is {record.world!r}, and there are {' and '.join(WORLDS)}")
+    except ValueError as error:
+        raise LocalError("bad-record", f"{path} is not the record of a run: {error}", "see `run --report`") from error
 
-
-def _parse_run(fields: Any) -> Run:
-    run = Run(
-        parse(_expect(fields["script"], str), _expect(fields["source"], str)),
-        _expect(fields["nodes"], int),
-        _expect(fields["seed"], int),
-        _expect(fields["world"], str),
-        float(fields["patience"]),
-    )
-    if run.world not in WORLDS:
-        raise ValueError(f"its world is {run.world!r}, and there are {' and '.join(WORLDS)}")
-    if not MIN_NODES <= run.nodes <= MAX_NODES:
-        raise ValueError(f"it has {run.nodes} hosts, and a run has {MIN_NODES} to {MAX_NODES}")
-    if not 1 <= run.patience <= 100:
-        raise ValueError(f"its patience is {run.patience}")
-    return run
-
-
-def _expect[T](value: object, kind: type[T]) -> T:
-    if not isinstance(value, kind) or isinstance(value, bool):
-        raise TypeError(f"{type(value).__name__} where {'text' if kind is str else 'a number'} should be")
-    return value
+    run = Run(parse(record.script, record.source), record.nodes, record.seed, record.world, record.patience)
+    verdicts = tuple((each.line, each.about, each.held) for each in record.verdicts)
+    return RecordedRun(run, verdicts, record.marks, record.version)

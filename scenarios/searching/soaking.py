@@ -10,12 +10,14 @@ import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future, ProcessPoolExecutor
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from threading import Thread
-from typing import Any
+from typing import Annotated
 
+import msgspec
 import orjson
+from msgspec import Meta, Struct
 
 from scenarios.runner.run_record import Run, write_file
 from scenarios.script.actions import VERBS
@@ -34,23 +36,24 @@ MAX_KEPT = 100
 QUEUED_PER_JOB = 2
 PROGRESS_INTERVAL = 20.0
 
+type _Count = Annotated[int, Meta(ge=0)]
 
-@dataclass(slots=True)
-class SoakState:
+
+class SoakState(Struct):
     """The totals of all soak tests that have used one folder."""
 
-    first: int
+    first: _Count
     """The first seed."""
-    following: int
+    following: _Count
     """The next seed."""
-    seconds: float = 0.0
+    seconds: Annotated[float, Meta(ge=0)] = 0.0
     """The total virtual time."""
-    scripts: int = 0
-    acts: dict[str, int] = field(default_factory=dict)
-    """By verb: how many hosts it affected (`deeds` in the JSON)."""
-    failed: dict[str, dict[str, str]] = field(default_factory=dict)
+    scripts: _Count = 0
+    acts: dict[str, _Count] = msgspec.field(name="deeds", default_factory=dict)
+    """By verb: how many hosts it affected."""
+    failed: dict[str, dict[str, str]] = msgspec.field(default_factory=dict)
     """By seed: the kinds of failures, with a description of each."""
-    unkept: int = 0
+    unkept: _Count = 0
     """How many scripts failed after `MAX_KEPT` failures had been kept."""
 
     @property
@@ -157,8 +160,7 @@ def _save_failure(folder: Path, seed: int, outcome: Outcome, shrunk: str) -> Non
 
 
 def save(state: SoakState, folder: Path) -> None:
-    fields = {"form": FORMAT_VERSION, "version": __version__, **asdict(state)}
-    fields["deeds"] = fields.pop("acts")
+    fields = {"form": FORMAT_VERSION, "version": __version__, **msgspec.to_builtins(state)}
     write_file(folder / STATE_FILE, orjson.dumps(fields, option=orjson.OPT_INDENT_2))
 
 
@@ -168,22 +170,10 @@ def load(folder: Path, first: int) -> SoakState:
     if not path.exists():
         return SoakState(first, first)
     try:
-        fields: dict[str, Any] = orjson.loads(path.read_bytes())
-        if fields.pop("form") != FORMAT_VERSION:
-            raise ValueError("another form")
-        fields.pop("version")
-        state = SoakState(acts=fields.pop("deeds"), **fields)
-        _validate(state)
-    except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
+        fields = msgspec.convert(orjson.loads(path.read_bytes()), dict[str, object])
+        if fields.get("form") != FORMAT_VERSION:
+            raise ValueError("it has another form")
+        return msgspec.convert(fields, SoakState)
+    except (OSError, ValueError) as error:
         hint = "name another folder, or remove the file"
-        raise LocalError("bad-account", f"{path} is not the report of a soak: {error!r}", hint) from error
-    return state
-
-
-def _validate(state: SoakState) -> None:
-    """Raises `ValueError` or `TypeError`."""
-    numbers = (state.first, state.following, state.scripts, state.unkept, *state.acts.values())
-    if not all(isinstance(number, int) and number >= 0 for number in numbers) or not state.seconds >= 0:
-        raise ValueError("a number is wrong")
-    if not all(isinstance(failure, dict) for failure in state.failed.values()):
-        raise TypeError("a failure is no mapping")
+        raise LocalError("bad-account", f"{path} is not the report of a soak: {error}", hint) from error

@@ -4,9 +4,9 @@ Types are checked at every depth, but `Constraints` only where the argument itse
 must validate lengths, formats and nested numbers, such as the port in the argument `service` of `set-service`.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import cache
-from typing import Annotated, Any, Literal, NamedTuple, NotRequired, cast, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Literal, NamedTuple, NotRequired, get_args, get_origin, get_type_hints
 
 import msgspec
 
@@ -14,6 +14,9 @@ from smeg.commands.declaration import Command, Fields
 from smeg.commands.values import Constraints
 from smeg.errors import LocalError
 from smeg.util.notation import duration_text
+
+_MAX_REASON_CHARACTERS = 80
+_SEE_HELP = "see `smeg-cli --help`"
 
 
 class Field(NamedTuple):
@@ -44,11 +47,11 @@ def constraints_of(hint: Any) -> Constraints:
     return Constraints()
 
 
-def choices_of(hint: Any) -> list[str]:
+def _choices_of(hint: Any) -> list[str]:
     """The strings that a `Literal` type allows, also inside a list or a union."""
     if get_origin(hint) is Literal:
         return [each for each in get_args(hint) if isinstance(each, str)]
-    return [word for inner in get_args(hint) for word in choices_of(inner)]
+    return [word for inner in get_args(hint) for word in _choices_of(inner)]
 
 
 def range_error(limits: Constraints, number: float) -> str:
@@ -63,29 +66,29 @@ def range_error(limits: Constraints, number: float) -> str:
 
 def validate_arguments[A: Fields](command: Command[A, Any], arguments: Mapping[str, object]) -> A:
     """Check types and top-level ranges, and drop unknown and null arguments. Raises `LocalError` (`bad-argument`)."""
-    valid: dict[str, object] = {}
-    for name, field in fields_of(command.arguments).items():
-        value = arguments.get(name)
-        if value is None:
-            if field.is_required:
-                raise _bad_argument(f"{command.name} needs the argument {name}")
-            continue
+    fields = fields_of(command.arguments)
+    given = {name: _normalise(value) for name, value in arguments.items() if value is not None}
+    try:
+        valid = msgspec.convert(given, command.arguments)
+    except msgspec.ValidationError as error:
+        choices = {name: _choices_of(field.type) for name, field in fields.items() if name in given}
+        hint = "; ".join(f"{name} takes {', '.join(words)}" for name, words in choices.items() if words)
+        raise LocalError("bad-argument", f"{command.name}: {_shorten(str(error))}", hint or _SEE_HELP) from None
 
-        if isinstance(value, float) and value.is_integer():
-            # JSON does not distinguish 443.0 from 443.
-            value = int(value)
-        try:
-            valid[name] = msgspec.convert(value, field.type)
-        except msgspec.ValidationError as error:
-            raise _bad_argument(f"{name}: {str(error)[:80]}", choices_of(field.type)) from None
-
+    for name, value in valid.items():
         if isinstance(value, int | float):
-            reason = range_error(constraints_of(field.type), value)
+            reason = range_error(constraints_of(fields[name].type), value)
             if reason:
-                raise _bad_argument(f"{name}: {value} {reason}")
-    return cast("A", valid)
+                raise LocalError("bad-argument", f"{name}: {given[name]} {reason}", _SEE_HELP)
+    return valid
 
 
-def _bad_argument(message: str, choices: Sequence[str] = ()) -> LocalError:
-    hint = f"use one of {', '.join(choices)}" if choices else "see `smeg-cli --help`"
-    return LocalError("bad-argument", message, hint)
+def _normalise(value: object) -> object:
+    """JSON does not distinguish 443.0 from 443."""
+    return int(value) if isinstance(value, float) and value.is_integer() else value
+
+
+def _shorten(reason: str) -> str:
+    """Cut the middle, where msgspec quotes the value. The end names the argument."""
+    half = _MAX_REASON_CHARACTERS // 2
+    return reason if len(reason) <= _MAX_REASON_CHARACTERS else f"{reason[:half]}…{reason[-half:]}"

@@ -70,17 +70,19 @@ def test_unknown_arguments_and_nulls_are_ignored() -> None:
 @pytest.mark.parametrize(
     ("wrong", "words"),
     [
-        ({"mesh": None}, "invite needs the argument mesh"),
+        ({"mesh": None}, "invite: Object missing required field `mesh`"),
         ({"uses": 0}, "uses: 0 is less than 1"),
-        ({"uses": True}, "uses: Expected `int`"),
+        ({"uses": True}, "Expected `int`, got `bool` - at `$.uses`"),
         ({"expires": 10**9}, "expires: 1000000000 is more than 3650d"),
-        ({"tags": "web"}, "tags: Expected `array`"),
-        ({"role": "king"}, "use one of peer, client"),
+        ({"tags": "web"}, "Expected `array`, got `str` - at `$.tags`"),
+        ({"role": "king"}, "'king' - at `$.role` (role takes peer, client)"),
+        ({"role": "k" * 999}, "kkk' - at `$.role`"),
     ],
 )
 def test_a_wrong_argument_is_named(wrong: dict[str, object], words: str) -> None:
-    with pytest.raises(LocalError, match=words) as caught:
+    with pytest.raises(LocalError) as caught:
         validate_arguments(INVITE, {"mesh": "home", **wrong})
+    assert words in str(caught.value.problem)
     assert caught.value.problem.code == "bad-argument"
 
 

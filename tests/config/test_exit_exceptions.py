@@ -110,7 +110,7 @@ def test_the_list_is_saved():
 @pytest.mark.parametrize("entries", ['"0.0.0.0/0"', "[7]", '["user:backup"]', '["user:-1"]', '["nothing"]'])
 def test_a_garbled_list_counts_as_damage(entries):
     saved = f'{{"use": true, "node": "", "or_direct": false, "offer": null, "exceptions": {entries}}}'
-    with pytest.raises(ValueError, match=r"list of strings|user id|int\(\)|network"):
+    with pytest.raises(ValueError, match=r"\$\.exceptions|user id|int\(\)|network"):
         parse_exit_override(saved.encode())
 
 

@@ -81,7 +81,7 @@ def test_an_unknown_key_in_a_description_is_named_as_the_damage(tmp_path: Path) 
     keep(tmp_path / "state", mesh())
     path = tmp_path / "state" / "meshes" / ID / "mesh.json"
     path.write_text(path.read_text().replace('"keys": {', '"keys": {"other": "",'))
-    assert "an unknown key" in load(tmp_path / "state").damage.problems[0].message
+    assert "unknown field `other` - at `$.keys`" in load(tmp_path / "state").damage.problems[0].message
 
 
 @given(st.data())

@@ -253,9 +253,9 @@ def test_export_lets_a_device_in_and_delete_takes_it_out(tmp_path: Path) -> None
 def test_they_are_kept_with_the_mesh() -> None:
     identity, curve, wireguard = (Secret(bytes([number]) * 32) for number in (1, 2, 3))
     stored = create_mesh("home", identity, curve, wireguard, "smeg-home", 1, os.urandom, WALL)
-    assert parse(encode(stored), stored.id).devices == ()
+    assert parse(encode(stored), stored.id).devices() == ()
     kept = replace(stored, devices=(PHONE, LAPTOP))
-    assert parse(encode(kept), stored.id).devices == (PHONE, LAPTOP)
+    assert parse(encode(kept), stored.id).devices() == (PHONE, LAPTOP)
 
 
 def test_a_code_holds_the_whole_file() -> None:

@@ -16,6 +16,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import NamedTuple
 
+import msgspec
 import orjson
 
 from actors.host.layout import GLOBAL_FORWARDING
@@ -171,6 +172,12 @@ class _State(NamedTuple):
     """Whether `_BORROWED` was written. A file from 1.3 lacks this, and then a 1 need not be the owner's."""
 
 
+class _File(msgspec.Struct):
+    boot: str
+    former: dict[str, str]
+    has_borrowed: bool = False
+
+
 class _Store:
     """Keeps `_State` in two files: one in the state folder, and a copy in /run, which is read first."""
 
@@ -196,8 +203,8 @@ class _Store:
         if state == self.saved and not self._needs_write:
             return
         if state.originals:
-            fields = {"boot": read_kernel_file(_BOOT_ID), "former": state.originals, "has_borrowed": state.has_borrowed}
-            self._write_files(orjson.dumps(fields))
+            contents = _File(read_kernel_file(_BOOT_ID), state.originals, state.has_borrowed)
+            self._write_files(msgspec.json.encode(contents))
         else:
             remove(self._folder, SYSCTLS, _parse)
             self._remove_tmpfs_file()
@@ -222,13 +229,11 @@ class _Store:
 
 def _parse(data: bytes) -> _State:
     """The state is empty if it is from another boot."""
-    match orjson.loads(data):
-        case {"boot": boot, "former": dict(former), **optional}:
-            if boot != read_kernel_file(_BOOT_ID):
-                return _State({})
-            own = {name: str(value) for name, value in former.items() if _MANAGED_SYSCTL.fullmatch(name)}
-            return _State(own, has_borrowed=optional.get("has_borrowed") is True)
-    raise ValueError("it lacks a field, or one has the wrong type")
+    contents = msgspec.convert(orjson.loads(data), _File)
+    if contents.boot != read_kernel_file(_BOOT_ID):
+        return _State({})
+    own = {name: value for name, value in contents.former.items() if _MANAGED_SYSCTL.fullmatch(name)}
+    return _State(own, contents.has_borrowed)
 
 
 def _consequence(name: str, failure: Problem) -> Problem:

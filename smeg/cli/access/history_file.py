@@ -2,8 +2,11 @@
 
 import time
 from pathlib import Path
+from typing import Literal
 
+import msgspec
 import orjson
+from msgspec import Struct
 
 from smeg.commands.admins import History
 from smeg.crdt.document_store import DocumentStore
@@ -13,30 +16,31 @@ from smeg.documents.verifier import Verifier
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError
 
-FILE_TYPE = "history"
-"""The value of the field `smegmesh` in an exported file."""
+
+class _Contents(Struct):
+    smegmesh: Literal["history"]
+    """The type of the file."""
+    mesh: str
+    documents: list[str]
 
 
 def export_history(history: History, target: Path) -> None:
     with new_file(target, PRIVATE) as write:
-        write(orjson.dumps({"smegmesh": FILE_TYPE, "mesh": history["mesh"], "documents": history["documents"]}))
+        write(msgspec.json.encode(_Contents("history", history["mesh"], history["documents"])))
 
 
 def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:
     """Verify a file's signatures up to the root key. Returns its history and the number of invalid documents."""
     try:
-        content = orjson.loads(source.read_bytes())
-        if content["smegmesh"] != FILE_TYPE:
-            raise ValueError
-        mesh_id = str(content["mesh"])
-        documents = [from_base64(text) for text in content["documents"]]
-    except ValueError, LookupError, TypeError:
+        contents = msgspec.convert(orjson.loads(source.read_bytes()), _Contents)
+        documents = [from_base64(text) for text in contents.documents]
+    except ValueError:
         hint = "give one from `smeg-cli history --export FILE`"
         raise LocalError("bad-history", f"{source} is not the history of a mesh", hint) from None
-    if mesh is not None and not mesh_id.startswith(mesh):
-        raise LocalError("other-mesh", f"{source} is about the mesh {mesh_id}", "with --verify, MESH is an id")
+    if mesh is not None and not contents.mesh.startswith(mesh):
+        raise LocalError("other-mesh", f"{source} is about the mesh {contents.mesh}", "with --verify, MESH is an id")
 
-    store = DocumentStore(mesh_id, Verifier())
+    store = DocumentStore(contents.mesh, Verifier())
     now = int(time.time())
     # A document that precedes its signer's certificate is deferred, so verify those in a second pass.
     deferred = store.accept_documents(documents, now).waiting

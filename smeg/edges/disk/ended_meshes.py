@@ -3,10 +3,11 @@
 A mesh is recorded before its folder is removed. The file is deleted when this node joins or creates a mesh.
 """
 
-from dataclasses import asdict
 from pathlib import Path
 
+import msgspec
 import orjson
+from msgspec import Struct
 
 from smeg.edges.disk.loader import load, remove, save
 from smeg.edges.disk.state_files import ENDED
@@ -16,6 +17,18 @@ from smeg.model.storage.stored_mesh import EndedMesh
 
 FILE = ENDED.name
 MAX_ENDED_MESHES = 20
+
+
+class _Row(Struct):
+    mesh: str
+    at: int
+    code: str
+    message: str
+    hint: str
+
+
+class _Contents(Struct):
+    ended: list[_Row]
 
 
 def load_ended_meshes(folder: Path) -> tuple[tuple[EndedMesh, ...], Damage | None]:
@@ -28,8 +41,9 @@ def add_ended_mesh(folder: Path, ended: EndedMesh) -> None:
     """Record a mesh. Raises `LocalError` (`store-failed`)."""
     recorded, _ = load_ended_meshes(folder)
     others = [other for other in recorded if other.mesh != ended.mesh]
-    rows = [{"mesh": each.mesh, "at": each.at, **asdict(each.problem)} for each in (*others, ended)]
-    save(folder, ENDED, _parse, orjson.dumps({"ended": rows[-MAX_ENDED_MESHES:]}))
+    kept = [*others, ended][-MAX_ENDED_MESHES:]
+    rows = [_Row(each.mesh, each.at, each.problem.code, each.problem.message, each.problem.hint) for each in kept]
+    save(folder, ENDED, _parse, msgspec.json.encode(_Contents(rows)))
 
 
 def clear_ended_meshes(folder: Path) -> None:
@@ -38,11 +52,6 @@ def clear_ended_meshes(folder: Path) -> None:
 
 
 def _parse(data: bytes) -> tuple[EndedMesh, ...]:
-    meshes = []
-    try:
-        for row in orjson.loads(data)["ended"]:
-            problem = Problem(str(row["code"]), str(row["message"]), str(row["hint"]))
-            meshes.append(EndedMesh(str(row["mesh"]), problem, int(row["at"])))
-    except LookupError, TypeError:
-        raise ValueError("it lacks a field, or one has the wrong type") from None
+    rows = msgspec.convert(orjson.loads(data), _Contents).ended
+    meshes = [EndedMesh(row.mesh, Problem(row.code, row.message, row.hint), row.at) for row in rows]
     return tuple(sorted(meshes, key=lambda ended: ended.at)[-MAX_ENDED_MESHES:])

@@ -8,7 +8,9 @@ from dataclasses import asdict
 from ipaddress import ip_network
 from pathlib import Path
 
+import msgspec
 import orjson
+from msgspec import UNSET, Struct, UnsetType
 
 from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.disk.loader import load, save
@@ -16,6 +18,19 @@ from smeg.edges.disk.state_files import EXIT
 from smeg.model.routes.exit_choice import USER_PREFIX, ExitExceptions, ExitOverride
 from smeg.model.storage.damage import Damage
 from smeg.util.replacing import replace
+
+
+class _Contents(Struct):
+    """`ExitOverride` explains the fields. Unknown ones are ignored: a later version may have written them."""
+
+    use: bool | None
+    node: str
+    or_direct: bool
+    offer: bool | None
+    local_names: bool = False
+    paused_until: int = 0
+    turned_off: str = ""
+    exceptions: list[str] | UnsetType = UNSET
 
 
 def load_exit_override(folder: Path, is_expected: bool = False) -> tuple[ExitOverride | None, Damage | None]:
@@ -44,40 +59,20 @@ def map_excepted_users(folder: Path, new_ids: Mapping[int, int]) -> None:
 def encode_exit_override(override: ExitOverride) -> bytes:
     """One line of JSON."""
     fields = asdict(override)
-    del fields["exceptions"]
-    if override.exceptions:
-        fields["exceptions"] = override.exceptions.texts()
-    return orjson.dumps(fields) + b"\n"
+    fields["exceptions"] = override.exceptions.texts() or UNSET
+    return msgspec.json.encode(_Contents(**fields)) + b"\n"
 
 
 def parse_exit_override(data: bytes) -> ExitOverride:
-    """Unknown fields are ignored: a later version may have written them. Raises `ValueError`."""
-    match orjson.loads(data):
-        case {
-            "use": bool() | None as use,  # None leaves the choice to the configuration.
-            "node": str(node),
-            "or_direct": bool(or_direct),  # Whether traffic may leave directly while there is no exit node.
-            "offer": bool() | None as offer,  # Whether this host is an exit node.
-            **optional,
-        }:
-            until = optional.get("paused_until")
-            return ExitOverride(
-                use=use,
-                node=node,
-                or_direct=or_direct,
-                offer=offer,
-                local_names=optional.get("local_names") is True,  # Whether DNS queries to the LAN bypass the exit node.
-                paused_until=until if isinstance(until, int) else 0,
-                turned_off=str(optional.get("turned_off", "")),  # The `exitUse` value that `exit off` has suspended.
-                exceptions=_parse_exceptions(optional.get("exceptions", [])),
-            )
-    raise ValueError("it lacks a field, or one has the wrong type")
+    """Raises `ValueError`."""
+    contents = msgspec.convert(orjson.loads(data), _Contents)
+    fields = msgspec.structs.asdict(contents)
+    fields["exceptions"] = _parse_exceptions(contents.exceptions or [])
+    return ExitOverride(**fields)
 
 
-def _parse_exceptions(entries: object) -> ExitExceptions:
+def _parse_exceptions(entries: list[str]) -> ExitExceptions:
     """The inverse of `ExitExceptions.texts`. Raises `ValueError`."""
-    if not isinstance(entries, list) or not all(isinstance(each, str) for each in entries):
-        raise ValueError("its exceptions are not a list of strings")
     networks = [ip_network(each) for each in entries if not each.startswith(USER_PREFIX)]
     users = [int(each.removeprefix(USER_PREFIX)) for each in entries if each.startswith(USER_PREFIX)]
     return ExitExceptions(tuple(networks), tuple(users))

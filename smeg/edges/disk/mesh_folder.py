@@ -28,7 +28,6 @@ from smeg.edges.disk.keyfiles import encode_key, parse_key, write_secret
 from smeg.edges.disk.mesh_description import PUBLIC_KEY_OF, ROTATION_KEYS, Description, encode, parse, secret_keys
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.devices.device_list import Device, read_devices, with_unlisted
-from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
 from smeg.model.storage.damage import Damage, Fault
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import StoredMesh
@@ -66,12 +65,13 @@ class MeshFolder:
         description, damage = self._load_description(is_expected=True)
         if description is None:
             return None, [damage] if damage is not None else []
-        self._commit_staged_keys(description.keys)
+        public_keys = description.public_keys()
+        self._commit_staged_keys(public_keys)
 
         secrets: dict[str, Secret] = {}
         damages: list[Damage | None] = []
         for stem in _KEY_FILES:
-            secret, key_damage = self._load_key(stem, description.keys)
+            secret, key_damage = self._load_key(stem, public_keys)
             damages.append(key_damage)
             if secret is not None:
                 secrets[stem] = secret
@@ -82,7 +82,7 @@ class MeshFolder:
 
         # A `mesh.json` that 1.7.0 has rewritten lacks the unlisted devices. Their copy brings them back.
         copied, copy_damage = loader.load(self.path, files.UNLISTED_DEVICES, _parse_unlisted)
-        devices = description.devices
+        devices = description.devices()
         if all(each.is_listed for each in devices):
             devices = with_unlisted(devices, copied or ())
 
@@ -91,34 +91,8 @@ class MeshFolder:
             return None, found
 
         worked, _ = loader.load(self.path, files.ENDPOINTS, _parse_endpoints)
-        stored = StoredMesh(
-            id=self.path.name,
-            name=description.name,
-            root=description.root,
-            interface=description.interface,
-            listen_port=description.listen_port,
-            wireguard=secrets["wireguard"],
-            admission=description.admission,  # The certificates that prove this node's membership.
-            contacts=description.contacts,  # The last known endpoints of some members.
-            root_seed=secrets.get("root"),
-            admin_seed=secrets.get("admin"),
-            devices=devices,  # The devices that this peer has added.
-            profile=description.profile,
-            planned=PlannedKey(secrets["planned"], description.planned_overlap) if "planned" in secrets else None,
-            former=PreviousKey(secrets["former"], *description.former) if "former" in secrets else None,
-            worked=worked or (),  # The endpoints at which WireGuard has responded.
-            restored=description.restored,
-            stale=description.stale,  # From a backup, so others may have newer documents of this node.
-            copied_devices=description.copied_devices,
-            awaits_member=description.awaits_member,
-            dead_since=description.dead_since,
-            expired_devices=description.expired_devices,
-            known_at=description.known_at,  # This node's endpoints when it last heard a member.
-            witnessed_deaths=description.witnessed_deaths,  # The members that this node itself saw fail.
-            recent_rules=description.recent_rules,
-            manifest=manifest or Manifest(),
-        )
-        return stored, found
+        stored = description.to_mesh(secrets)
+        return replace(stored, devices=devices, worked=worked or (), manifest=manifest or Manifest()), found
 
     def repair(self, known: StoredMesh) -> None:
         """Rewrite `mesh.json` and the keys from memory, if they are damaged. Missing files may have been deleted on
@@ -127,7 +101,7 @@ class MeshFolder:
         if _is_repairable(damage):
             loader.save(self.path, files.DESCRIPTION, self._parse_description, encode(known))
         description, _ = self._load_description()
-        public_keys = description.keys if description is not None else {}
+        public_keys = description.public_keys() if description is not None else {}
         for stem, secret in secret_keys(known).items():
             # After a save that has failed halfway, the disk may have newer keys than `known`.
             if public_keys.get(stem) != PUBLIC_KEY_OF[stem](secret):
@@ -178,7 +152,7 @@ class MeshFolder:
         if damage is not None and damage.fault is Fault.REFUSED:
             raise damage.error()
         if description is not None:
-            self._commit_staged_keys(description.keys)
+            self._commit_staged_keys(description.public_keys())
         return True
 
     def describe(self, mesh: StoredMesh) -> bytes:
@@ -187,7 +161,7 @@ class MeshFolder:
         if mesh.admin_seed is None:
             on_disk, _ = self._load_description()
             if on_disk is not None:
-                admin_key = on_disk.keys.get("admin")
+                admin_key = on_disk.public_keys().get("admin")
         return encode(mesh, admin_key=admin_key)
 
     def stage(self, mesh: StoredMesh) -> None:
@@ -213,7 +187,7 @@ class MeshFolder:
         """Run the `with` block, and then `commit` unless it has raised. The new files are written under temporary names
         first, so on a full disk the block does not run, and no file changes."""
         parsed = self._parse_description(description)
-        unlisted = [each.fields() for each in parsed.devices if not each.is_listed]
+        unlisted = [each.fields() for each in parsed.devices() if not each.is_listed]
         # The copy in `devices.json` changes first. A stale one would bring the last unlisted device back after a crash.
         with loader.staged(self.path, files.DESCRIPTION, self._parse_description, description):
             if unlisted:
@@ -222,7 +196,7 @@ class MeshFolder:
             else:
                 yield
                 loader.remove(self.path, files.UNLISTED_DEVICES, _parse_unlisted)
-        self._commit_staged_keys(parsed.keys)
+        self._commit_staged_keys(parsed.public_keys())
 
     def forget_root(self) -> None:
         """Delete the root key. Raises `LocalError` (`root-not-exported`) if it was not exported."""

@@ -44,7 +44,7 @@ def test_only_an_admin_signs_rules_and_nobody_overwrites_newer_ones_unnoticed() 
     assert agree(world, "allow: [{from: all}]")
     with pytest.raises(LocalError, match="another admin has changed"):
         apply(admin, "allow: []\n# version: 1")
-    with pytest.raises(LocalError, match="version: Expected `int"):
+    with pytest.raises(LocalError, match=r"Expected `int.* at `\$.version`"):
         apply(admin, "allow: []", version="two")
     assert apply(admin, "allow: []\n# version: 1", replace=True) == 3
     admin.ask("rules-remove", mesh="demo")

@@ -20,7 +20,7 @@ def test_a_device_is_suspended_on_both_peers_until_it_is_enabled():
     mesh.restart(mesh.first)
     assert not has_tunnel(mesh.first)
     (stored,) = mesh.first.disk.load().meshes
-    assert parse(encode(stored), stored.id).devices == stored.devices
+    assert parse(encode(stored), stored.id).devices() == stored.devices
     disabled = {**before, "disabled": True, "presence": "disabled", "spare": None}
     assert mesh.founder.dashboard.members("demo")["statics"] == [disabled]
     assert "is disabled" in str(mesh.founder.dashboard.why("phone", mesh.founder.runtime.wall()))

@@ -6,7 +6,7 @@ from actors.mesh.admin import evicting_devices
 from actors.mesh.admin.evicting_devices import DeviceEvictionUpgrade
 from actors.mesh.authority import Authority
 from smeg.documents.keys import wireguard_text
-from smeg.edges.disk.mesh_description import encode, parse
+from smeg.edges.disk.mesh_description import encode, parse, secret_keys
 from smeg.model.devices import evictions
 from tests.helpers.eviction_annexes import signed_body
 from tests.mesh.mesh_with_phone import KEY, MeshWithPhone, has_tunnel, knows
@@ -77,7 +77,7 @@ def test_an_expired_device_stays_out_when_a_clock_goes_back(awake, off):
     mesh.restart(host, clock_error=-DAY)
     assert not has_tunnel(host)
     (stored,) = host.disk.load().meshes
-    assert parse(encode(stored), stored.id).expired_devices == stored.expired_devices
+    assert parse(encode(stored), stored.id).to_mesh(secret_keys(stored)).expired_devices == stored.expired_devices
 
 
 def test_the_key_of_an_expired_device_can_be_added_again():
