@@ -202,7 +202,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     def tags_of(self, member: Member) -> frozenset[str]:
         """The tags of any node, also of one that is absent from `members`."""
         if self.members.table.get(member.key) is member:
-            return self.member_tags.by_member.get(member.key, NONE)
+            return self.member_tags.by_member.table.get(member.key) or NONE
         return tags_of_membership(member.certified, self.settings.merged_states)
 
     @property

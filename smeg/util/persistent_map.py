@@ -15,7 +15,7 @@ _EMPTY: HashTrieMap[Any, Any] = HashTrieMap()
 
 
 class Lookup[K, V](Protocol):
-    """A trie for loops with many lookups, which it answers without a Python call. It cannot be scanned."""
+    """A map for loops with many lookups, which it answers without a Python call. It cannot be scanned."""
 
     def __getitem__(self, key: K, /) -> V: ...
     def __contains__(self, key: object, /) -> bool: ...
@@ -23,52 +23,59 @@ class Lookup[K, V](Protocol):
 
 
 class TrieMapping[K, V](Mapping[K, V]):
-    """The reading half of a persistent map. Its first scan copies the entries into a dict, which later scans reuse."""
+    """The reading half of a persistent map. Its first scan copies the entries into a dict, which then answers all scans
+    and lookups, because it is faster at both."""
 
-    __slots__ = ("_copy", "_trie")
+    __slots__ = ("_entries", "_trie")
 
     def __init__(self, entries: Mapping[K, V] | None = None) -> None:
-        self._trie: HashTrieMap[K, V] = _EMPTY.update(entries.items()) if entries else _EMPTY
-        self._copy: dict[K, V] | None = None
+        self._set_trie(_EMPTY.update(entries.items()) if entries else _EMPTY)
+
+    def _set_trie(self, trie: HashTrieMap[K, V]) -> None:
+        """Only for a new map."""
+        self._trie = trie
+        self._entries: Mapping[K, V] = trie
+        """The trie, or its copy."""
 
     @property
     def table(self) -> Lookup[K, V]:
-        return self._trie
+        return self._entries
 
-    def _as_dict(self) -> dict[K, V]:
-        if self._copy is None:
+    def as_dict(self) -> Mapping[K, V]:
+        """The copy. The first call takes O(n)."""
+        if self._entries is self._trie:
             # The pickle protocol lists all entries in one call, ten times as fast as an iterator.
             _, (entries,) = cast("tuple[type, tuple[list[tuple[K, V]]]]", self._trie.__reduce__())
-            self._copy = dict(entries)
-        return self._copy
+            self._entries = dict(entries)
+        return self._entries
 
     def __getitem__(self, key: K) -> V:
-        return self._trie[key]
+        return self._entries[key]
 
     @overload
     def get(self, key: K, /) -> V | None: ...
     @overload
     def get[D](self, key: K, default: V | D, /) -> V | D: ...
     def get(self, key: K, default: object = None, /) -> object:
-        return self._trie.get(key, default)
+        return self._entries.get(key, default)
 
     def __contains__(self, key: object) -> bool:
-        return key in self._trie
+        return key in self._entries
 
     def __len__(self) -> int:
         return len(self._trie)
 
     def __iter__(self) -> Iterator[K]:
-        return iter(self._as_dict())
+        return iter(self.as_dict())
 
     def values(self) -> ValuesView[V]:
-        return self._as_dict().values()
+        return self.as_dict().values()
 
     def items(self) -> ItemsView[K, V]:
-        return self._as_dict().items()
+        return self.as_dict().items()
 
     def __repr__(self) -> str:
-        return f"{type(self).__name__}({self._as_dict()!r})"
+        return f"{type(self).__name__}({self.as_dict()!r})"
 
 
 class Map[K, V](TrieMapping[K, V]):
@@ -96,6 +103,6 @@ class Map[K, V](TrieMapping[K, V]):
 
 
 def _wrap[K, V](trie: HashTrieMap[K, V]) -> Map[K, V]:
-    result: Map[K, V] = Map()
-    result._trie = trie
+    result: Map[K, V] = Map.__new__(Map)
+    result._set_trie(trie)
     return result
