@@ -105,7 +105,6 @@ _ERRORS: dict[int | str, dict[str, Any]] = {status: {"model": OldError} for stat
 router = APIRouter(responses=_ERRORS)
 
 
-@router.get("/meshes/", response_model=list[OldMesh], include_in_schema=False)
 @router.get("/meshes", response_model=list[OldMesh], name="old_meshes")
 def meshes(daemon: DaemonParam) -> Response:
     """All meshes with their nodes."""

@@ -1,24 +1,22 @@
 """Translates command lines of smegd, the program that smegmesh replaces, into the current syntax.
 
 smegd took options where smeg-cli takes positional arguments: `query-mesh -m MESH -q QUERY` is now
-`query-mesh MESH QUERY`. An option without an equivalent gives an error with advice. No help text lists these forms.
+`query-mesh MESH QUERY`. An option without an equivalent gives an error with advice. The manual lists these forms.
 """
 
 from collections.abc import Mapping, Sequence
 
 import click
 
-RENAMED_COMMANDS: Mapping[str, str] = {"get-mesh": "members", "put-service": "set-service"}
+RENAMED_COMMANDS: Mapping[str, str] = {"get-mesh": "members"}
 
-_MESH = {"-m": "mesh", "--mesh": "mesh", "--meshid": "mesh"}
-NOW_POSITIONAL: Mapping[str, Mapping[str, str]] = {
-    "members": _MESH,
-    "leave-mesh": _MESH,
-    "query-mesh": {**_MESH, "-q": "query", "--query": "query"},
-    "put-alias": {**_MESH, "-a": "alias", "--alias": "alias"},
-    "put-description": {**_MESH, "-d": "description", "--description": "description"},
-    "set-service": {**_MESH, "-s": "service", "--service": "service"},
-    "delete-service": {**_MESH, "-s": "service", "--service": "service"},
+NOW_POSITIONAL: Mapping[str, tuple[str, ...]] = {
+    "get-mesh": ("-m",),
+    "leave-mesh": ("-m",),
+    "query-mesh": ("-m", "-q"),
+    "put-alias": ("-m", "-a"),
+    "put-description": ("-m", "-d"),
+    "delete-service": ("-m", "-s"),
 }
 """By command: the old options that are now positional arguments, in the order of those arguments."""
 
@@ -41,7 +39,7 @@ REMOVED_OPTIONS: Mapping[str, Mapping[str, str]] = {
     "set-service": dict.fromkeys(("-v", "--value"), "use --port, --protocol and --text"),
 }
 """By command: the old options without an equivalent, and what to do instead."""
-_TRANSLATED_COMMANDS = {*RENAMED_COMMANDS, *NOW_POSITIONAL, *REMOVED_OPTIONS}
+_TRANSLATED_COMMANDS = {*NOW_POSITIONAL, *REMOVED_OPTIONS}
 _OPTIONS_WITH_VALUE = ("--socket", "--timeout", "--format")
 
 
@@ -51,11 +49,11 @@ def translate_legacy_syntax(words: Sequence[str]) -> list[str]:
     if index is None or words[index] not in _TRANSLATED_COMMANDS:
         return list(words)
     command = RENAMED_COMMANDS.get(words[index], words[index])
-    values, others = _extract_positional(command, words[index + 1 :])
+    values, others = _extract_positional(words[index], words[index + 1 :])
     if any(word.startswith("-") for word in values.values()) and "--" not in others:
         # `put-description MESH -d -x` needs `--`, after which `-x` is not an option.
         return [*words[:index], command, *others, "--", *values.values()]
-    if "mesh" in values:
+    if "-m" in values:
         # In `query-mesh QUERY -m MESH`, the mesh moves to the front.
         return [*words[:index], command, *values.values(), *others]
     return [*words[:index], command, *others, *values.values()]
@@ -64,25 +62,25 @@ def translate_legacy_syntax(words: Sequence[str]) -> list[str]:
 def _extract_positional(command: str, words: Sequence[str]) -> tuple[dict[str, str], list[str]]:
     """Split the words after a command into the values of its old options, in their new order, and the other words."""
     removed = REMOVED_OPTIONS.get(command, {})
-    arguments = NOW_POSITIONAL.get(command, {})
+    positional = NOW_POSITIONAL.get(command, ())
     remaining = list(words)
     values: dict[str, str] = {}
     others: list[str] = []
     while remaining:
-        name, equals, value = remaining.pop(0).partition("=")
-        if name == "--":
-            others += [name, *remaining]
+        word = remaining.pop(0)
+        if word == "--":
+            others += [word, *remaining]
             break
+        name, _, _value = word.partition("=")
         if name in removed:
             context = click.Context(click.Command(command), info_name=f"smeg-cli {command}")
             raise click.UsageError(f"{command} no longer has {name}: {removed[name]}", context)
-        has_value = bool(equals or remaining)  # `--mesh=MESH` or `--mesh MESH`.
-        if name in arguments and has_value and arguments[name] not in values:
-            values[arguments[name]] = value if equals else remaining.pop(0)
+        if word in positional and remaining and word not in values:
+            values[word] = remaining.pop(0)
         else:
-            others.append(name + equals + value)
+            others.append(word)
 
-    in_new_order = {name: values[name] for name in arguments.values() if name in values}
+    in_new_order = {option: values[option] for option in positional if option in values}
     return in_new_order, others
 
 

@@ -10,8 +10,6 @@ reach_option = click.option(
     "--reach", multiple=True, metavar="NAME[:PORTS]",
     help="Make the --owner a guest who reaches only this, such as nas:ssh; can be repeated.",
 )  # fmt: skip
-ignored_yes_option = click.option("--yes", is_flag=True, hidden=True, expose_value=False)
-"""Scripts may give it, although these commands ask nothing about a reach."""
 
 
 def report_reach(owner: str | None, reach: list[str]) -> None:

@@ -20,7 +20,7 @@ def admin(monkeypatch):
     world.hire(nas)
     laptop.reset("laptop")
     world.hire(laptop, "--owner", "ada", "--tag", "staff")
-    admin.does("rules", "remove", "--yes")
+    admin.does("rules", "remove")
     return admin
 
 

@@ -28,7 +28,7 @@ def world():
     admin, nas, _ = world.hosts
     nas.reset("nas")
     world.hire(nas)
-    admin.does("rules", "remove", "--yes")
+    admin.does("rules", "remove")
     return world
 
 
@@ -78,7 +78,7 @@ def add_phone(admin, *options, name="phone"):
 @pytest.mark.also_quick
 def test_she_is_invited_once_the_members_leave_her_out_and_reaches_only_her_reach(world):
     admin, nas, laptop = world.hosts
-    done = admin.cli("--json", *INVITE, "--yes")
+    done = admin.cli("--json", *INVITE)
     assert (done.exit_code, done.stderr) == (0, "")
     assert all(row["lists_addresses"] for row in admin.shows("rules", "status")["members"])
     laptop.join(json.loads(done.stdout)["token"])

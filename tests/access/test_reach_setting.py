@@ -23,7 +23,7 @@ def world():
     nas.reset("nas")
     world.hire(nas)
     ann.does("admin", "add", "nas")
-    ann.does("rules", "remove", "--yes")
+    ann.does("rules", "remove")
     ann.does("grant", ann.add_device("phone"), "--owner", "priya", "--tag", "guest")
     return world
 

@@ -16,7 +16,7 @@ def admin():
     admin, web = world.hosts
     web.reset("web")
     world.hire(web)
-    admin.does("rules", "remove", "--yes")
+    admin.does("rules", "remove")
     serve(admin, "wiki")
     return admin
 

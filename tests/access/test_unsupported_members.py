@@ -29,7 +29,7 @@ def world():
     laptop.reset("laptop")
     world.hire(old)
     world.hire(laptop)
-    admin.does("rules", "remove", "--yes")
+    admin.does("rules", "remove")
     return world
 
 

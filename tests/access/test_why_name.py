@@ -18,7 +18,7 @@ def admin():
     admin, web = world.hosts
     web.reset("web")
     world.hire(web)
-    admin.does("rules", "remove", "--yes")
+    admin.does("rules", "remove")
     admin.do("add-service-address", name="wiki", providers=["web"], ports=["80"])
     world.run(3)
     return admin

@@ -57,7 +57,7 @@ def test_a_guest_keeps_only_her_reach_with_all_and_without_rules(laptop):
         assert "the reach of priya has laptop:80" in laptop.cli("why", "web", "laptop", "--port", "80")[1]
         assert "--reach laptop:22" in laptop.cli("why", "web", "laptop", "--port", "22")[1]
         assert "the guest machines of priya reach laptop:80" in at_terminal(laptop, "rules status", b"")[1]
-        laptop.does("rules", "remove", "--yes")
+        laptop.does("rules", "remove")
     laptop.does("revoke", "web", "--tag", "guest", "--owner", "priya")
 
 

@@ -22,7 +22,7 @@ def test_every_key_of_its_configuration_is_there() -> None:
 
 def test_every_command_that_it_had_is_there_with_its_options() -> None:
     there = "\n".join(row.split("|")[1] for row in COMMAND_TABLE.splitlines()[2:])
-    commands = {*NOW_POSITIONAL, *REMOVED_OPTIONS, *RENAMED_COMMANDS} - {"members", "put-service"}
+    commands = {*NOW_POSITIONAL, *REMOVED_OPTIONS, *RENAMED_COMMANDS}
     arguments = [each for listed in (*NOW_POSITIONAL.values(), *REMOVED_OPTIONS.values()) for each in listed]
     expected = [f"`{command}" for command in commands] + [each for each in arguments if not each.startswith("--")]
     assert [text for text in (*expected, *SMEGD_FIELDS) if text not in there] == []

@@ -63,7 +63,7 @@ def commands(rules: str) -> list[Command]:
         Command("rules apply", "rules.yaml --yes", f"PUT {mesh}/rules", {"text": rules}),
         Command("why --port", "22 m4 m0", "GET /allowed?source=m5&destination=m0&port=22"),
         Command("grant", "m0 --tag web", f"POST {mesh}/grants", {"node": "m1", "tags": ["web"]}),
-        Command("invite --reach", "m0:ssh --owner priya --lasts 30d --yes", f"POST {mesh}/invites", guest),
+        Command("invite --reach", "m0:ssh --owner priya --lasts 30d", f"POST {mesh}/invites", guest),
         Command("name add", "wiki m0", f"PUT {mesh}/names/docs", {"target": "m1"}),
         Command("device add", "phone{n}", f"POST {mesh}/device-files", {"name": "tablet{n}"}),
         Command("evict-owner", "p3 --yes", f"POST {mesh}/owners/p4/evictions", {}),

@@ -328,7 +328,6 @@ def _save(text: str) -> str:
 
 @rules.command()
 @mesh_argument
-@click.option("--yes", is_flag=True, hidden=True, expose_value=False)
 @with_settings
 def remove(settings: CliSettings, mesh: str) -> None:
     """Remove all rules, which allows all traffic again, except from guests."""

@@ -17,7 +17,7 @@ from smeg.cli.output import local_time
 from smeg.cli.parameters import Duration, mesh_argument, one_of, output_option, owner_option
 from smeg.cli.program import report, report_with_hint, show_done, with_settings
 from smeg.cli.qr import print_qr_code
-from smeg.cli.reach import ignored_yes_option, reach_option, report_reach
+from smeg.cli.reach import reach_option, report_reach
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
 from smeg.client.accepted_domains import domains_for_newcomers, up_command
@@ -55,7 +55,6 @@ from smeg.util.notation import duration_text
 @lasts_option
 @owner_option
 @reach_option
-@ignored_yes_option
 @output_option("Write the token to a new file that only you can read.")
 @with_settings
 def invite(

@@ -17,7 +17,7 @@ from smeg.cli.mesh_of_machine import mesh_of_machine
 from smeg.cli.output import Cell, ago, cell_text, local_time, show_rows, size_text
 from smeg.cli.parameters import DEVICE, NODE, mesh_argument, output_option, owner_option
 from smeg.cli.program import report, shared_options, show_done, show_warning, with_settings
-from smeg.cli.reach import ignored_yes_option, reach_option
+from smeg.cli.reach import reach_option
 from smeg.cli.settings import CliSettings
 from smeg.commands.devices import (
     DISABLE_DEVICE,
@@ -83,7 +83,6 @@ def devices_group() -> None:
               help="On an admin: end its access after this time, such as 30d. `grant --lasts` extends it.")  # fmt: skip
 @_file_options
 @reach_option
-@ignored_yes_option
 @with_settings
 def add(
     settings: CliSettings,
