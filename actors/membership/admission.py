@@ -101,10 +101,10 @@ class Admission:
 
     def _access_rules(self) -> list[bytes]:
         """The raw documents of the access rules with the certificates of their admins, each once."""
-        documents: list[bytes] = []
-        for document in self._replica.admin_documents.values():
-            if isinstance(document, SettingPart) and document.setting == SETTING:
-                documents += self._chain.with_issuers(document)
+        stored = self._replica.admin_documents.values()
+        parts = [each for each in stored if isinstance(each, SettingPart) and each.setting == SETTING]
+        parts.sort(key=lambda part: part.node)
+        documents = (raw for part in parts for raw in self._chain.with_issuers(part))
         return list(dict.fromkeys(documents))
 
     def show_credential(self, request: list[bytes], curve: bytes) -> Iterator[bytes]:

@@ -53,10 +53,10 @@ def device_documents(store: DocumentStore) -> Iterator[bytes]:
 
 def _annexes_of_peers(store: DocumentStore) -> Iterator[tuple[NodeKey, Mapping[str, Annex]]]:
     """A client can have no devices, so it cannot add lines either."""
-    for node, annexes in store.replica.annexes.items():
+    for node in sorted(store.replica.annexes):
         certified = store.roster.certified(node)
         if certified is not None and certified.role is Role.PEER:
-            yield node, annexes
+            yield node, store.replica.annexes[node]
 
 
 def _admin_keys_by_id(store: DocumentStore) -> dict[str, bytes]:

@@ -10,7 +10,8 @@ from smeg.crdt.history_entry import HistoryEntry, HistoryEvent
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import PREFIX_BYTES
-from smeg.model.devices.device_list import published_devices
+from smeg.model.devices import device_list
+from smeg.model.membership.annex_table import annexes_with_label
 from smeg.model.settings.owners import Owner, ordinary_tags, owner_of
 from smeg.problems.clock_check import utc_text
 
@@ -117,7 +118,7 @@ class Subjects:
 def _published_device_names(store: DocumentStore) -> dict[bytes, str]:
     """By WireGuard key."""
     names: dict[bytes, str] = {}
-    for annexes in store.replica.annexes.values():
-        for device in published_devices(annexes):
+    for peer in sorted(annexes_with_label(store.replica.annexes, device_list.LABEL)):
+        for device in device_list.published_devices(store.replica.annexes[peer]):
             names[device.wireguard] = device.name
     return names

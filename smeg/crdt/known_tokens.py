@@ -88,7 +88,7 @@ def known_tokens(authority: m.AuthorityChanged, settings: SettingsInForce) -> di
 def _from_invitations(authority: m.AuthorityChanged, settings: SettingsInForce) -> dict[bytes, KnownToken]:
     found: dict[bytes, KnownToken] = {}
     counts = use_counts(authority)
-    for key, issuer in authority.issuers.items():
+    for key, issuer in sorted(authority.issuers.items()):
         if isinstance(issuer, InviteCertificate):
             found[key] = KnownToken(
                 hash=key,

@@ -79,7 +79,8 @@ def _check_connected(directory: MemberDirectory) -> None:
 def _pruned_before(directory: MemberDirectory, cutoff: int) -> list[Member]:
     """The members that have been offline since `cutoff` (Unix seconds) or longer, including unlisted ephemeral ones."""
     members = directory.with_hidden
-    return [members[key] for key, since in directory.dead_since.items() if since <= cutoff and key in members]
+    keys = sorted(key for key, since in directory.dead_since.items() if since <= cutoff)
+    return [members[key] for key in keys if key in members]
 
 
 def _find_pruned(directory: MemberDirectory, text: str) -> list[Member]:

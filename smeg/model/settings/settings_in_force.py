@@ -63,7 +63,8 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
 
     def documents_of[D: AdminDocument](self, kind: type[D]) -> list[D]:
         """The documents of any kind but `SettingPart`."""
-        return [each for each in self._merged.other_documents.values() if isinstance(each, kind)]
+        documents = (each for each in self._merged.other_documents.values() if isinstance(each, kind))
+        return sorted(documents, key=lambda each: each.node)
 
     def merged_state(self, name: str) -> MergedState:
         """The merged state of one setting, even if it was never signed."""

@@ -10,7 +10,8 @@ from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.why.subnet_routers import SubnetRouter, subnet_routers_for
 from smeg.model.host_setup.host_plan import NOT_INTERNET
 from smeg.model.host_setup.kernel_routing import Address
-from smeg.model.routes.advertisement_labels import advertised
+from smeg.model.membership.annex_table import authors
+from smeg.model.routes.advertisement_labels import advertised, is_for_routes
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.problems import CLOSED_TO_GUEST
 from smeg.util.notation import MAX_NAMED, first_few
@@ -96,9 +97,9 @@ def _why_no_exit(routes: RouteReports, to: Address) -> str:
 
     exits = []
     for view in routes.views.values():
-        for key, annexes in view.facts.annexes.items():
+        for key in sorted(authors(view.facts.annexes, is_for_routes)):
             is_other_member = key != routes.own and key in view.table
-            if is_other_member and DEFAULT_ROUTE in advertised(annexes):
+            if is_other_member and DEFAULT_ROUTE in advertised(view.facts.annexes[key]):
                 exits.append((view, key))
 
     if routes.policy.uses_exit:
