@@ -277,7 +277,7 @@ build_for_prefix() {
 case $1 in
   install)
     build=$2 prefix=${3%/}
-    offline_hint='without a network, install a tar file of `make release`, or send one with `smeg-cli add --package`'
+    offline_hint="without a network, install a tar file of \`make release\`, or send one with \`smeg-cli add --package\`"
     if [ -n "${4-}" ] || ! has_built_folder; then
       python=${4:-$(usable_python)}
       need_python_or_lock
@@ -299,6 +299,8 @@ case $1 in
     find_lock || fail "$(needs no-python)"
     make_work_folder "$(dirname "$2")"
     fetch_python "$(readlink -f "$2")"
+    # make asks again if the folder has another version, or does not run.
+    rm -rf "$2"
     mv -T "$work/python" "$2"
     ;;
   check) check ;;
