@@ -284,7 +284,9 @@ help:
 	$(bin)/pip install --quiet --disable-pip-version-check --no-compile --requirement .venv/test-requirements.txt
 	@touch $@
 
+# immutables has no wheel. g++ brings the C compiler and its headers.
 .venv/installed-dev: $(metadata) | .venv/bin/pip
+	@$(call need,c++:g++)
 	$(bin)/pip install --quiet --disable-pip-version-check --editable '.[dev]'
 	@touch .venv/installed .venv/installed-test $@
 
