@@ -103,6 +103,13 @@ def test_parts_may_overtake_each_other_and_come_twice(seed: int) -> None:
     assert newcomer.core.store.replica == past().replica
 
 
+def test_a_state_with_more_parts_than_numbers_never_counts_as_complete(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("actors.membership.state_transfer._MAX_PARTS", 1)
+    newcomer, (only_part,) = Newcomer(), whole_state()
+    newcomer.receive(only_part)
+    assert newcomer.snapshots()[-1].initial_sync is InitialSync.UNDER_WAY
+
+
 def test_no_record_is_sent_before_its_removal() -> None:
     member_payloads, others = past().store.repair.full_state((PEER.key, NEWCOMER.key), past().members, reserved=0)
     for payloads in ([*member_payloads, *others], past().store.repair.documents(past().replica)):

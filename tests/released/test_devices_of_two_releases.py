@@ -136,7 +136,8 @@ def test_an_unlisted_device_survives_a_rollback_and_a_restore(world, release):
     peer.cli("backup", "saved", "--passphrase-file", "secret")
     peer.stop()
     peer.host.run(["rm", "-r", "state"])
-    peer.cli("restore", "saved", "--passphrase-file", "secret", "--config", "node.yaml")
+    # The release has to read today's backups, too.
+    peer.host.run([*release, "smeg-cli", "restore", "saved", "--passphrase-file", "secret", "--config", "node.yaml"])
     peer.start()
     sees(peer, LISTED + 2)
     works()

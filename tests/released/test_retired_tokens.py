@@ -17,12 +17,13 @@ READ = """
 import json, sys
 from smeg.documents.verifier import Verifier
 from smeg.crdt.document_store import DocumentStore
-from smeg.documents.signed_settings import newest
+from smeg.documents.signed_settings import highest_versions
 mesh, wall, documents = json.load(sys.stdin)
 store = DocumentStore(mesh, Verifier())
 store.accept_documents(map(bytes.fromhex, documents), wall)
 names = sorted(member.record.name for member in store.roster.members.values())
-tags = [json.loads(each.value)["tags"] for each in newest(store.replica.admin_documents.values()).values()]
+settings = highest_versions(store.replica.admin_documents.values())
+tags = [json.loads(each.value)["tags"] for each in settings.values()]
 print(json.dumps([store.replica.digest.of().hex(), names, tags, store.refused]))
 """
 
