@@ -69,13 +69,29 @@ class TrieMapping[K, V](Mapping[K, V]):
         return iter(self.as_dict())
 
     def values(self) -> ValuesView[V]:
-        return self.as_dict().values()
+        return _Values(self)
 
     def items(self) -> ItemsView[K, V]:
-        return self.as_dict().items()
+        return _Items(self)
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.as_dict()!r})"
+
+
+class _Values[V](ValuesView[V]):
+    """Unlike a view of the copy, this costs nothing if it is passed to a function that does not scan it."""
+
+    _mapping: TrieMapping[Any, V]
+
+    def __iter__(self) -> Iterator[V]:
+        return iter(self._mapping.as_dict().values())
+
+
+class _Items[K, V](ItemsView[K, V]):
+    _mapping: TrieMapping[K, V]
+
+    def __iter__(self) -> Iterator[tuple[K, V]]:
+        return iter(self._mapping.as_dict().items())
 
 
 class Map[K, V](TrieMapping[K, V]):

@@ -38,3 +38,12 @@ def test_equal_maps_have_the_same_order() -> None:
 def test_a_missing_key_cannot_be_removed() -> None:
     with pytest.raises(KeyError):
         Map({"here": 1}).remove("missing")
+
+
+def test_a_view_copies_nothing_until_it_is_scanned() -> None:
+    entries = Map({"key": 1})
+    trie = entries.table
+    values, items = entries.values(), entries.items()
+    assert entries.table is trie
+    assert (list(values), list(items)) == ([1], [("key", 1)])
+    assert entries.table is not trie
