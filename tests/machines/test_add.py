@@ -57,6 +57,14 @@ def test_a_laptop_behind_nat_adds_two_bare_servers_and_a_second_run_changes_noth
     wait_until_all_reach_each_other(laptop, web, cloud)
 
 
+def test_a_new_member_accepts_the_domains_of_the_mesh(bed: Bed, laptop: Machine) -> None:
+    web = boot_server(bed, laptop, "web")
+    laptop.run("smeg-cli name add wiki.example.org laptop; smeg-cli name accept example.org")
+    (added,) = answer_to(laptop, f"sudo smeg-cli add root@{web.address}")["hosts"]
+    assert "it accepts the mesh's names in example.org" in added["notes"]
+    web.eventually("grep wiki.example.org /etc/hosts")
+
+
 def test_without_sudo_here_and_with_prompts_and_then_through_a_jump_host(bed: Bed, laptop: Machine) -> None:
     cloud = boot_server(bed, laptop, "cloud", nat="cloud")
     laptop.run("rm /home/alice/.ssh/known_hosts")
