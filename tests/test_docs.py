@@ -2,6 +2,7 @@
 
 import ast
 import re
+from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -31,6 +32,11 @@ def exists(name: str) -> bool:
     if "/" in name:
         return any(ROOT.glob(name))
     return any(any((ROOT / top).rglob(name)) for top in ("smeg", "actors", "scenarios", "tests"))
+
+
+@cache
+def text_of_all_tests() -> str:
+    return "\n".join(file.read_text() for file in (ROOT / "tests").rglob("test_*.py"))
 
 
 def story_of(folder: Path) -> str:
@@ -65,9 +71,8 @@ def test_every_file_module_and_test_that_is_named_exists(page: Path) -> None:
     code = "\n".join([*CODE.findall(FENCED.sub("", text)), *FENCED.findall(text)])
     missing = [name for name in FILE.findall(code) if not exists(name)]
     missing += [name for name in MODULE.findall(code) if not is_module(name)]
-    tests = "\n".join(file.read_text() for file in (ROOT / "tests").rglob("test_*.py"))
     named = {name for name in TEST.findall(code) if not exists(f"{name}.py")}
-    missing += [name for name in sorted(named) if f"def {name}(" not in tests]
+    missing += [name for name in sorted(named) if f"def {name}(" not in text_of_all_tests()]
     assert missing == []
 
 
