@@ -14,11 +14,13 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
+from smeg.messages import RoutesChanged
 from smeg.model.devices.device_list import Device
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.path_state import DEFAULT_STATE, AgreedPath, PathState
 from smeg.paths.derived_paths import DerivedPaths
 from smeg.paths.hops import Hops
+from smeg.util.replacing import replace
 
 
 class View(Struct, frozen=True, dict=True):
@@ -64,6 +66,18 @@ class View(Struct, frozen=True, dict=True):
     def disabled_keys(self) -> tuple[bytes, ...]:
         """The keys of the disabled devices that are WireGuard peers. No report counts them as tunnels."""
         return (*self.confined_keys, *self.unconfined_keys)
+
+    def with_routes(self, chosen: RoutesChanged) -> View:
+        return replace(
+            self,
+            routes=chosen.routes,
+            own_routes=chosen.own_routes,
+            ipv4=chosen.ipv4,
+            ipv4_addresses=chosen.ipv4_addresses,
+            device_ipv4=chosen.device_ipv4,
+            blocked=chosen.blocked,
+            offered=chosen.offered,
+        )
 
     def state_of(self, member: NodeKey) -> PathState:
         return self.states.get(member, DEFAULT_STATE)

@@ -1,14 +1,20 @@
 """`plan` shows nothing to do while everything is applied. For a hypothetical change, it shows exactly the operations
 that the change would cause."""
 
+from ipaddress import IPv6Network
+
 import pytest
 
 from actors.runtime.address import ActorKind
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.documents.keys import wireguard_text
+from smeg.documents.records import Route
 from smeg.errors import LocalError
-from tests.control.fed_dashboard import OTHERS, FedDashboard
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
+from smeg.paths.desired_state import desired_state
+from smeg.paths.view import View
+from tests.control.fed_dashboard import ENDPOINT, HOME, OTHERS, OWN, FedDashboard
 
 
 @pytest.fixture(scope="module")
@@ -81,3 +87,14 @@ def test_without_needs_other_members_that_exist(world: World, without: object, c
     with pytest.raises(LocalError) as caught:
         plan(world.hosts[0], *without)
     assert caught.value.problem.code == code
+
+
+def test_the_peer_that_keeps_a_bridged_mesh_from_the_exit_is_not_a_pending_removal() -> None:
+    fed = FedDashboard()
+    to_exit = (Route(DEFAULT_ROUTE, OTHERS[0].key),)
+    routes = m.RoutesChanged(HOME.id, to_exit, offered_meshes=frozenset({IPv6Network("fd00:1::/64")}))
+    view = View(HOME.id, OWN.key, fed.members, frozenset(), to_exit, 51820, 1420, 25, offered=routes.offered)
+    applied = desired_state(view, lambda members: [ENDPOINT for _ in members])
+    assert len(applied.peers) == len(OTHERS) + 1
+    fed.feed(routes, m.InterfaceApplied(HOME.id, applied))
+    assert fed.dashboard.plan("home")["changes"] == []

@@ -11,10 +11,13 @@ from actors.control.reports.routes.exits import exit_status
 from actors.control.reports.why.trace import Tracer
 from smeg import messages as m
 from smeg.documents.addresses import node_id, overlay_prefix
+from smeg.documents.records import Route
 from smeg.errors import LocalError
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
+from smeg.util.replacing import replace
 from tests.control.route_views import reports, views, why
 from tests.helpers.builders import grant
 from tests.routing_table.routed_meshes import BRIDGE, Meshes, chain
@@ -279,9 +282,10 @@ def test_an_installed_route_is_chosen_although_there_is_a_shorter_one() -> None:
     world.add("abc", "ac", BRIDGE)
     world.settle()
     report = reports(world, "one")
-    candidates = report.ranked(overlay_prefix(world["c"].id))
-    assert report.state_and_rule(candidates[-1], candidates, is_used=False)[0] == "longer"
-    assert report.state_and_rule(candidates[-1], candidates, is_used=True)[0] == "chosen"
+    prefix = overlay_prefix(world["c"].id)
+    candidates = report.ranked(prefix)
+    assert report.state_and_rule(prefix, candidates[-1], candidates, is_used=False)[0] == "longer"
+    assert report.state_and_rule(prefix, candidates[-1], candidates, is_used=True)[0] == "chosen"
 
 
 @pytest.mark.parametrize("routers", [["a", "b"], ["ab"]])
@@ -300,3 +304,43 @@ def test_a_subnet_in_two_meshes_is_reported_unless_one_router_shares_it(routers)
         for mapped in re.findall(r"(10\.\d+\.\d+)\.0/24", note.hint):
             assert walk(why(world, "one", f"{mapped}.20"))[0][0] != used
         assert ("mapped subnet" in note.hint) == ("." in address)
+
+
+def two_exits(policy: RoutePolicy) -> Meshes:
+    world = Meshes("a")
+    for label in ("oslo", "paris"):
+        world.add(label, "a", RoutePolicy(behind=frozenset({DEFAULT_ROUTE})))
+    world.add("user", "a", policy)
+    world.settle()
+    return world
+
+
+def test_a_configured_exit_is_not_called_the_only_one() -> None:
+    policy = RoutePolicy(general=MeshPolicy(accept_defaults=True, exit="paris"))
+    world = two_exits(policy)
+    _, row = reports(world, "user", policy).routes(None)["routes"]
+    assert (row["via"], row["rule"]) == ("paris", "this node is set to use only this exit node")
+    assert row["rule"] in str(why(world, "user", "2600::1", policy)["steps"])
+
+
+def test_an_exit_that_gets_only_dns_queries_is_on_standby() -> None:
+    policy = RoutePolicy(general=MeshPolicy(accept_defaults=True), shard_bits=0)
+    world = two_exits(policy)
+    routes = world.daemons["user"].routes
+    mesh = world["a"].id
+    (idle,) = {world.daemons[label].key for label in ("oslo", "paris")} - {route.via for route in routes[mesh].routes}
+    routes[mesh] = replace(routes[mesh], routes=(*routes[mesh].routes, Route(IPv6Network(EXIT_DNS_IPS[1]), idle)))
+    _, *rows = reports(world, "user", policy).routes(None)["routes"]
+    assert sorted(row["state"] for row in rows) == ["chosen", "standby"]
+
+
+@pytest.mark.parametrize(("first", "second"), [("gate", "spare"), ("spare", "gate")])
+def test_the_note_on_a_mapped_subnet_names_the_router_in_use(first: str, second: str) -> None:
+    world = Meshes("a")
+    world.add("user", "a")
+    policy = RoutePolicy(ipv4=True, shares=(Share(IPv4Network("192.168.1.0/24"), "office"),))
+    for label in (first, second):
+        world.add(label, "a", policy, grant(prefixes=("::ffff:192.168.1.0/120",)))
+        world.settle()
+    (note,) = why(world, "user", "192.168.1.20")["notes"]
+    assert note.endswith(f"behind {first}")

@@ -56,13 +56,13 @@ def pending_operations(
 ) -> list[OperationRow]:
     """The changes to the interface for these routes, if the nodes in `failed` were down. Raises `LocalError`."""
     applied = applied_state(view)
-    routes = routes or m.RoutesChanged(view.id, ())
     path_view = View(
         view.id, own, view.table, pruned=view.pruned | failed, rekeyed=_rekeyed(view, own, applied),
-        routes=routes.routes, own_routes=routes.own_routes, ipv4=routes.ipv4, ipv4_addresses=routes.ipv4_addresses,
-        device_ipv4=routes.device_ipv4, blocked=routes.blocked, states=view.path_states, down=view.down,
+        routes=(), states=view.path_states, down=view.down,
         listen_port=applied.listen_port, mtu=applied.mtu, keepalive=keepalive,
     )  # fmt: skip
+    if routes is not None:
+        path_view = path_view.with_routes(routes)
 
     def present_endpoint(member: Member) -> Endpoint | None:
         """The endpoint that the interface has for a member, or else its first one. Names are not resolved here."""

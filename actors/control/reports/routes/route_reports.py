@@ -19,6 +19,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model.routes.advertised_routes import AdvertisedRoute, Hop
 from smeg.model.routes.candidate_routes import CandidateRoute
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
+from smeg.model.routes.load_balancing import is_part_of_default
 from smeg.model.routes.problems import GUESTS_DO_NOT_BRIDGE
 from smeg.model.routes.route_policy import RoutePolicy
 
@@ -69,7 +71,7 @@ class RouteReports(Struct, frozen=True):
     ) -> RouteRow:
         view = self.views[candidate.mesh]
         installed = [route.prefix for route in self._installed_routes(view, prefix) if route.via == candidate.via]
-        state, rule = self.state_and_rule(candidate, candidates, is_used=bool(installed))
+        state, rule = self.state_and_rule(prefix, candidate, candidates, is_used=bool(installed))
         return {**self._row(view, prefix, candidate.route, state, rule), "parts": [str(each) for each in installed]}
 
     def _ignored_rows(self, view: MeshView) -> Iterable[RouteRow]:
@@ -91,12 +93,15 @@ class RouteReports(Struct, frozen=True):
         }
 
     def state_and_rule(
-        self, candidate: CandidateRoute, candidates: list[CandidateRoute], *, is_used: bool
+        self, prefix: IPv6Network, candidate: CandidateRoute, candidates: list[CandidateRoute], *, is_used: bool
     ) -> tuple[str, str]:
         """The state of one of the routes to a prefix, and the reason in words. An installed route is `chosen`. Any
         other is `longer` than the shortest, `standby` if as short as another, or else `waiting` to be installed."""
         state_if_unused, reason = _unused_state_and_reason(candidate, candidates)
         state = "chosen" if is_used else state_if_unused
+        view = self.views[candidate.mesh]
+        if is_part_of_default(prefix) and self.policy.of(view.id, view.name).exit:
+            return state, "this node is set to use only this exit node"
         return state, reason
 
     def _advertisement_rows(self, view: MeshView) -> Iterable[OfferRow]:
@@ -120,7 +125,7 @@ class RouteReports(Struct, frozen=True):
     def _installed_routes(self, view: MeshView, prefix: IPv6Network) -> list[Route]:
         """The installed routes of a mesh for a prefix. Load balancing splits a prefix into more specific routes."""
         if view.id not in self._routes_by_prefix:
-            self._routes_by_prefix[view.id] = self._by_prefix(view.chosen_routes)
+            self._routes_by_prefix[view.id] = self._by_prefix(filter(_carries_traffic, view.chosen_routes))
         return self._routes_by_prefix[view.id].get(prefix, [])
 
     def _by_prefix(self, routes: Iterable[Route]) -> dict[IPv6Network, list[Route]]:
@@ -144,6 +149,11 @@ class RouteReports(Struct, frozen=True):
         if hop.name and hop.node not in view.table:
             return hop.name
         return view.display_name(hop.node)
+
+
+def _carries_traffic(route: Route) -> bool:
+    """False for the route that takes only DNS queries to a second exit node, while the daemon of the first is down."""
+    return route.prefix.network_address not in EXIT_DNS_IPS
 
 
 def _unused_state_and_reason(candidate: CandidateRoute, candidates: list[CandidateRoute]) -> tuple[str, str]:

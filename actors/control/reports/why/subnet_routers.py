@@ -8,6 +8,7 @@ from actors.control.reports.routes.shares import ipv6_shares
 from actors.control.reports.routes.withheld_offers import last_resort_reasons
 from actors.control.reports.shared.mesh_view import MeshView
 from smeg.documents.keys import NodeKey
+from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.host_setup.kernel_routing import Address, Network
 
 
@@ -27,6 +28,12 @@ class SubnetRouter(Struct, frozen=True):
     @property
     def is_pruned(self) -> bool:
         return self.node in self.view.pruned
+
+    @property
+    def carries_mapped_subnet(self) -> bool:
+        """Whether this node's route to `mapped` leads to this router, and not to another one of its site."""
+        routes = self.view.routes.ipv4 if self.view.routes is not None else ()
+        return any(route.via == self.node and unmapped(route.prefix) == self.mapped for route in routes)
 
     def prefix_with(self, address: Address) -> Network:
         return self.mapped if self.mapped is not None and address in self.mapped else self.network
@@ -55,7 +62,8 @@ def mapped_subnet_notes(routers: Iterable[SubnetRouter], address: Address) -> li
             note = f"{alias} in the mapped subnet {each.mapped} translates to {address} behind {each.name}"
             if each.is_pruned:
                 note += f", but {each.name} does not answer"
-            notes.setdefault(each.mapped, note)
+            if each.mapped not in notes or each.carries_mapped_subnet:
+                notes[each.mapped] = note
     return list(notes.values())
 
 

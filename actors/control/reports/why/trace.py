@@ -389,7 +389,7 @@ class Tracer:
         crosses_bridge = not candidate.route.hops[-1].is_origin
         if crosses_bridge and (refusal := own_refusal(view, self._own, host_prefix(to), self._wall)):
             raise _Unreachable(refusal)
-        _, reason = self._routes.state_and_rule(candidate, candidates, is_used=True)
+        _, reason = self._routes.state_and_rule(route.prefix, candidate, candidates, is_used=True)
         reason = f"{route.prefix} is the most specific route to {to}: {reason}"
         return self._steps_to_member(view, to, route.via, reason) + self._steps_across_bridges(view, to, candidate)
 
