@@ -92,7 +92,8 @@ def _dumps(content: dict[str, object], code: str) -> bytes:
         return orjson.dumps(content)
     except TypeError:
         # The message of the exception may contain parts of the content.
-        raise LocalError(code, "it contains a value that JSON cannot express") from None
+        message = "it contains a value that JSON cannot express"
+        raise LocalError(code, message, "look for a number that is too large, or text that is not UTF-8") from None
 
 
 def _parse_envelope(data: bytes, code: str, what: str) -> dict[str, Any]:

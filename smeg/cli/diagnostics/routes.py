@@ -14,7 +14,10 @@ from smeg.commands.routes import PLAN, ROUTES, InterfacePlan, PeerRow, RouteList
 @click.option("--offered", is_flag=True, help="Show what this node advertises, not what it has learned.")
 @with_settings
 def routes(settings: CliSettings, mesh: str | None, offered: bool) -> None:
-    """List the routes that members advertise, and which are used."""
+    """List the routes that members advertise, and which are used.
+
+    These are IPv6 routes. `smeg-cli shares` lists the IPv4 subnets.
+    """
     settings.show(settings.ask(ROUTES({"mesh": mesh})), show_advertised if offered else show_routes)
 
 
