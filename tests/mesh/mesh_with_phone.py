@@ -29,7 +29,7 @@ class MeshWithPhone:
 
 
 def plan(host) -> str:
-    return str(host.dashboard.plan("demo", (), host.runtime.wall()))
+    return str(host.dashboard.plan("demo"))
 
 
 def has_tunnel(host) -> bool:

@@ -69,7 +69,7 @@ def test_all_that_live_say_when_they_have_no_tunnel_to_the_evicted_any_more(by: 
 def test_a_member_that_has_a_tunnel_does_not_say_that_it_has_none() -> None:
     world = mesh_of(3, 0)
     first, second, _ = world.hosts
-    key = next(peer["public_key"] for peer in first.dashboard.plan("demo", (), 0)["peers"])
+    key = next(peer["public_key"] for peer in first.dashboard.plan("demo")["peers"])
     assert not until(world, 3.0, lambda: asked(first, key)["applied"] != set())
     with pytest.raises(LocalError, match="no WireGuard key"):
         second.ask("evicted", mesh="demo", wireguard="host2")

@@ -35,7 +35,7 @@ def settings(host: Reopened) -> dict[str, Any]:
 
 def devices_with_tunnel(host: Reopened, recorded: dict[str, Any]) -> set[str]:
     keys = {row["name"]: row["wireguard"] for row in recorded["settings"]["one"]["list-devices"]["devices"]}
-    plan = str(host.dashboard.plan("home", (), host.runtime.wall()))
+    plan = str(host.dashboard.plan("home"))
     return {name for name, key in {**keys, "former phone": recorded["former_key"]}.items() if key in plan}
 
 
