@@ -206,7 +206,7 @@ deb:
 ## KEY=FILE signs them, and makes an apt repository.
 release: | python
 	@[ -d '$(BUILD)/cache' ] || printf '%s\n' \
-	  'The first release fetches its tools. It takes about 3 GB of space and over five minutes of processor time.' \
+	  'The first release fetches its tools. It takes up to 3 GB of space, and some minutes of CPU time.' \
 	  'TAR=1 builds only the tar files, and PROCESSOR=x86_64 or aarch64 builds for one processor; both take less.' \
 	  '`make install` needs no release, and `smeg-cli add` needs one only for a machine without internet access.'
 	@$(need_python)
