@@ -64,4 +64,4 @@ type Order = (
     | m.StaleInterfacesFound
     | m.StoppedForGood
 )
-"""What this actor addresses to one actor that it supervises."""
+"""A message that the supervisor addresses to one of its actors."""

@@ -54,7 +54,7 @@ class Supervisor:
         self._children: dict[Slot, Child] = {}
         self._last_id = 0
         self.subscriptions: dict[ActorKind, frozenset[Topic]] = {}
-        """Those of all actors that were ever started."""
+        """The topics of each kind of actor that was ever started."""
 
     @property
     def slots(self) -> list[Slot]:

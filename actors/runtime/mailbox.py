@@ -18,7 +18,7 @@ from smeg import messages as m
 type Direct[M] = M
 """A message that is addressed to this actor: by the runtime, the supervisor or one of the actor's own threads."""
 type Topic = type | m.Channel
-"""What an actor subscribes to: a type of message, or a channel of gossip."""
+"""The subject of a subscription: a type of message, or a channel of gossip."""
 
 
 def topic_of(message: object) -> Topic:

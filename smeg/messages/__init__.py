@@ -23,4 +23,4 @@ from smeg.messages.routing import *
 from smeg.messages.store import *
 
 ZoneUpdate = DomainsAccepted | FactsChanged | LivenessChanged | MeshStarted | MeshStopped | RoutesChanged
-"""What an actor needs to keep a copy of the meshes' DNS zone."""
+"""The messages from which an actor keeps its copy of the meshes' DNS zone."""
