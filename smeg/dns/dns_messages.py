@@ -6,6 +6,9 @@ import dns.message
 import dns.name
 import dns.opcode
 import dns.rcode
+import dns.rdata
+from dns.rdtypes.IN.A import A
+from dns.rdtypes.IN.AAAA import AAAA
 
 from smeg.dns.zone_meshes import Name
 
@@ -19,6 +22,9 @@ MAX_TCP_SIZE = 65535
 _HEADER_SIZE = 12
 _RECURSION_AVAILABLE = 0x80
 """A bit in the fourth byte of a DNS message."""
+
+# dnspython loads a type when it first meets it. A record of class ANY would make it opaque for the whole process.
+dns.rdata.load_all_types()
 
 
 def query_flags(raw: bytes) -> dns.flags.Flag | None:
@@ -48,6 +54,10 @@ def query_name(raw: bytes) -> Name:
 
 def labels_of(name: dns.name.Name) -> Name:
     return tuple(label.decode("latin-1").lower() for label in name.labels[:-1])
+
+
+def addresses_in(response: dns.message.Message) -> list[str]:
+    return [record.address for rrset in response.answer for record in rrset if isinstance(record, A | AAAA)]
 
 
 def max_answer_size(query: dns.message.Message, tcp: bool) -> int:

@@ -10,9 +10,8 @@ from typing import Any
 import dns.exception
 import dns.message
 import dns.query
-from dns.rdtypes.IN.A import A
-from dns.rdtypes.IN.AAAA import AAAA
 
+from smeg.dns.dns_messages import addresses_in
 from smeg.edges.dns.nameservers import MAXNS, PORT, Server, libc_servers, nameservers, servers_in_all_files
 from smeg.edges.netlink.route_lookup import egress_for
 from smeg.edges.system.interfaces import read_local_networks
@@ -86,7 +85,7 @@ def _first_answer(name: str, servers: Iterable[Server]) -> tuple[str, ...]:
                 response = _query(dns.message.make_query(name, kind), server)
                 if response is None:
                     break
-                found += [record.address for record in _records(response) if isinstance(record, A | AAAA)]
+                found += addresses_in(response)
         if found:
             return tuple(found)
     return ()
