@@ -12,6 +12,9 @@ from smeg.edges.netstack import building
 from smeg.errors import LocalError
 from tests.helpers.left_out import need
 
+CONN = "vendor/golang.zx2c4.com/wireguard/conn"
+VENDOR_EMPTY_FILES = f'[ "$1" = mod ] && mkdir -p {CONN} && exec touch {CONN}/bind_std.go {CONN}/sticky_linux.go'
+
 
 @pytest.mark.long
 def test_the_helper_is_built_once_for_each_source(tmp_path, monkeypatch):
@@ -67,14 +70,21 @@ def outdated(request, tmp_path, monkeypatch):
 
 def test_an_outdated_helper_gives_way_to_a_new_build(outdated, tmp_path):
     current = script(tmp_path / "current", f"echo {building._source_hash()}")
-    conn = "vendor/golang.zx2c4.com/wireguard/conn"
-    vendor = f'[ "$1" = mod ] && mkdir -p {conn} && exec touch {conn}/bind_std.go'
-    script(tmp_path / "path/go", f'{vendor}\nfor output; do :; done; /bin/cp {current} "$output"')
+    script(tmp_path / "path/sed", 'for file; do :; done; echo patched >>"$file"')
+    script(tmp_path / "path/go", f'{VENDOR_EMPTY_FILES}\nfor output; do :; done; /bin/cp {current} "$output"')
     builds, warnings = [], []
     for _ in range(2):
         building.build_if_missing(builds.append, warnings.append)
     assert (len(builds), warnings) == (1, [])
     assert building.helper_program() != outdated
+
+
+def test_a_patch_that_no_longer_applies_fails_the_build(tmp_path):
+    go = script(tmp_path / "go", f"{VENDOR_EMPTY_FILES}\nexit 0")
+    argv = ["sh", building.SOURCE / building.PATCHED_GO, "build"]
+    done = subprocess.run(argv, env={**os.environ, "GO": go}, capture_output=True, text=True)
+    assert done.returncode == 1
+    assert "no longer applies" in done.stderr
 
 
 @pytest.mark.parametrize("has_go", [False, True])
