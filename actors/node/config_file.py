@@ -7,6 +7,7 @@ from pathlib import Path
 from actors.node import node_name
 from actors.node.overrides import with_overrides
 from smeg.config.configuration import Config
+from smeg.config.empty_filters import refuse_empty_filters
 from smeg.config.reading import read
 from smeg.config.userspace import check_userspace, ineffective_keys
 from smeg.config.variables import given_variables, misspelt_variable_warnings
@@ -80,11 +81,12 @@ class ConfigFile:
         node_name.delete_superseded_name(_parse(self.source, self._text))
 
     def reload(self) -> Config:
-        """Like `read` and `delete_superseded_name`. Here a missing file is an error (`no-configuration`), and so is a
-        refused user in `exitExcept`."""
+        """Like `read` and `delete_superseded_name`. Here a missing file is an error (`no-configuration`), and so are a
+        refused user in `exitExcept` and an empty route filter."""
         text = self.source.read()
         config = with_overrides(_parse(self.source, text))
         _check_exceptions(config, text, self.environ)
+        refuse_empty_filters(config, text.text, text.path)
         self._text = text
         self.delete_superseded_name()
         if not self._text.path:
@@ -102,6 +104,7 @@ class ConfigFile:
         found = self.source.read()
         config = self.source.parse(found)
         check_userspace(config)
+        refuse_empty_filters(config, found.text, found.path)
         _check_exceptions(with_configured_exceptions(config, daemon_uid=None), found, self.environ)
         if os.geteuid() == 0 and belongs_to_daemon(state_folder(config.state_dir)):
             refuse_exposed_files(config, found.path)

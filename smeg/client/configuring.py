@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import NotRequired, TypedDict
 
 from smeg.config.configuration import Config, defaults, parse
+from smeg.config.empty_filters import refuse_empty_filters
 from smeg.config.keys import KEYS
 from smeg.config.lint import lint
 from smeg.config.predecessor import is_predecessor_file, translate
@@ -46,6 +47,7 @@ def check_config_text(text: str, name: str, meshes: Mapping[str, str] | None = N
     translated instead. `meshes` maps the ids of this node's meshes to their names, if known. Raises `LocalError`."""
     try:
         config = parse(text, name, default_config())
+        refuse_empty_filters(config, text, name)
         notes = lint(text, name, meshes)
         if not os.environ.get("SMEG_BACKEND"):
             notes = notes + ineffective_keys(config)

@@ -6,7 +6,7 @@ from typing import Any
 from msgspec import Struct
 
 from smeg.config.options import Options
-from smeg.config.values import Check, boolean, hook, integer, one_of, prefix_rule, seconds
+from smeg.config.values import ALL_ROUTES, NO_ROUTES, Check, boolean, hook, integer, one_of, prefix_rule, seconds
 from smeg.util import notation
 from smeg.util.notation import duration_text, series
 
@@ -20,6 +20,8 @@ class ValueType(Struct, frozen=True):
     """The validator for a value written as a mapping. None if mappings are not accepted."""
     check_list: Callable[[list[Any]], None] = lambda values: None
     """Validates a list as a whole, after each item has been validated."""
+    named_lists: tuple[tuple[str, tuple[object, ...]], ...] = (("none", ()),)
+    """Each word that stands for a whole list, with that list."""
 
 
 class Key(Struct, frozen=True):
@@ -47,11 +49,6 @@ class Key(Struct, frozen=True):
         """The name in the environment: `SMEG_GOSSIP_PORT`."""
         return f"SMEG_{self.field.upper()}"
 
-    @property
-    def may_be_none(self) -> bool:
-        """Whether `none` means an empty list. In a route filter it would be ambiguous: all routes, or none."""
-        return self.max_values > 0 and self.type is not ROUTE_FILTER
-
 
 def number_in(
     low: int, high: int, parse: Callable[[str], float] = notation.read_whole_number, unit: str = ""
@@ -75,4 +72,8 @@ def _backend(value: str | None) -> object:
 BACKEND = ValueType("auto, kernel, wireguard-go, netstack or dry-run", _backend)
 BOOLEAN = ValueType("true or false", boolean)
 COMMANDS = ValueType("a command line that begins with a program's absolute path, or a list of them", hook)
-ROUTE_FILTER = ValueType("an IPv6 or IPv4 prefix, with ! before it to exclude it, or a list of them", prefix_rule)
+ROUTE_FILTER = ValueType(
+    "all, none, or a list of IPv6 or IPv4 prefixes, with ! before those to exclude",
+    prefix_rule,
+    named_lists=(("all", ALL_ROUTES), ("none", NO_ROUTES)),
+)

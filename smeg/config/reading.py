@@ -99,11 +99,13 @@ class ParsedFile(YamlReader):
             values[key.field] = valid[0]
 
     def _read_list(self, key: Key, path: str, node: Node) -> tuple[object, ...]:
-        nodes = node.value if isinstance(node, SequenceNode) else [node]
-        says_none = isinstance(node, ScalarNode) and node.value.strip().lower() == "none"
-        if says_none and key.may_be_none:
-            nodes = []
         lines = self.item_lines[path] = {}
+        word = node.value.strip().lower() if isinstance(node, ScalarNode) else ""
+        named_lists = dict(key.type.named_lists)
+        if word in named_lists:
+            return named_lists[word]
+
+        nodes = node.value if isinstance(node, SequenceNode) else [node]
         for item in nodes:
             for value in self._item(key, path, item):  # One, or none after an error.
                 if value in lines:

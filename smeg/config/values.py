@@ -297,12 +297,22 @@ def _prefix_suggestion(text: str) -> str:
     return ""
 
 
+class AllRoutes(tuple[PrefixRule, ...]):
+    """`all` in a route filter: no rules. Only its type tells it from `[]`, which is ambiguous (`empty_filters.py`)."""
+
+    __slots__ = ()
+
+
+ALL_ROUTES = AllRoutes()
+NO_ROUTES = (PrefixRule(IPv4Network("0.0.0.0/0"), passes=False), PrefixRule(IPv6Network("::/0"), passes=False))
+
+
 def prefix_rule(value: str | None) -> PrefixRule:
     """Parse a route filter entry. `2001:db8::/32` permits routes within this prefix, and `!2001:db8::/32` denies them.
     IPv4 works alike, and a bare IPv4 address means a /32, as in `smeg-cli share`."""
     text = normalised_text(value)
-    if text.lower() == "none":
-        raise ValueError("is 'none', which could mean all routes or no routes (leave the line out, or write \"!::/0\")")
+    if text.lower() in ("all", "none"):
+        raise ValueError(f"has {short_repr(text)} in a list (write it alone, without brackets or commas)")
     network = text.removeprefix("!").lstrip()
     is_bare_ipv4 = re.fullmatch(r"([0-9]+\.){3}[0-9]+", network)
     if is_bare_ipv4:

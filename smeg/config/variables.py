@@ -25,7 +25,7 @@ from smeg.util.text_decoding import one_line_problem
 
 TOKEN_VARIABLE = "SMEG_TOKEN"
 """Holds a join token. There is no such key, because the configuration file is not secret."""
-_MESHES_VARIABLE = "SMEG_MESHES"
+MESHES_VARIABLE = "SMEG_MESHES"
 """Holds the YAML under `meshes`. It is the only configuration variable without a `Key`."""
 _KEYS_BY_VARIABLE = {key.variable: key for key in KEYS}
 _QUOTED = re.compile(r"""(["'])(?P<inside>[^"']*,[^"']*)\1""")
@@ -84,14 +84,14 @@ def _parse_yaml(name: str, value: str) -> tuple[ParsedFile, list[str]]:
 
 def given_variables(environ: Mapping[str, str]) -> list[str]:
     """The names of the configuration variables that are set and not empty."""
-    values = {name: environ.get(name, "").strip() for name in (*_KEYS_BY_VARIABLE, _MESHES_VARIABLE)}
+    values = {name: environ.get(name, "").strip() for name in (*_KEYS_BY_VARIABLE, MESHES_VARIABLE)}
     service_links = {name for name, text in values.items() if name.endswith("_PORT") and _SERVICE_LINK.match(text)}
     return [name for name, text in values.items() if text and name not in service_links]
 
 
 def misspelt_variable_warnings(environ: Mapping[str, str]) -> list[str]:
     """A warning for each unknown `SMEG_` variable that resembles a known one."""
-    known = [*_KEYS_BY_VARIABLE, _MESHES_VARIABLE, TOKEN_VARIABLE]
+    known = [*_KEYS_BY_VARIABLE, MESHES_VARIABLE, TOKEN_VARIABLE]
     warnings: list[str] = []
     for name in sorted(environ):
         if name in known or not name.upper().startswith("SMEG_"):

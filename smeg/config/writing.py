@@ -13,6 +13,7 @@ from smeg.config.command_keys import ConfiguredShare
 from smeg.config.configuration import Config
 from smeg.config.declaration import Key
 from smeg.config.keys import KEYS, MESHES, PER_MESH_KEYS
+from smeg.config.values import AllRoutes
 from smeg.documents.profile import Service
 from smeg.model.alerts.subscription import Subscription
 
@@ -28,6 +29,8 @@ def value_text(value: Any) -> str:
     match value:
         case None:
             return "none"
+        case AllRoutes():
+            return "all"
         case ConfiguredShare():
             return value_text(value.options())
         case Subscription():

@@ -37,6 +37,10 @@ SAME = {
     "metricsListen: none\ndnsAddress: none\npostUp: none": "",
     "meshes:\n  home:\n#    advertiseRoutes: true": "",
     "meshes:\n# none yet": "",
+    "importRoutes: all\nexportRoutes: All": "",
+    # Route filters.
+    "importRoutes: none": 'importRoutes: ["!0.0.0.0/0", "!::/0"]',
+    "exportRoutes: None": 'exportRoutes: ["!0.0.0.0/0", "!::/0"]',
     # Addresses.
     "publicEndpoint: Paris.Example.org.": "publicEndpoint: paris.example.org",
     "publicEndpoint: paris.example.org.:51801": "publicEndpoint: paris.example.org:51801",
@@ -61,7 +65,7 @@ WRONG = {
     "publicEndpoint: 2001:db8::7%eth0": "1: publicEndpoint: .* zone %eth0",
     "advertise: 2001:db8::%eth0/48": "1: advertise: .* zone",
     "advertise: '2001:db8::'": "1: advertise: .* no length",
-    "importRoutes: none": '1: importRoutes: .* all routes or no routes .*"!::/0"',
+    "importRoutes: [none]": "1: importRoutes: has 'none' in a list .write it alone",
     "importRoutes: !2001:db8::/32": "1: importRoutes: is '!2001:db8::/32'.*quotes",
     "importRoutes: [!2001:db8::/32, !fd00::/8]": "1: .*quotes around each",
     "name: a\npublicEndpoint: [2001:db8::7]:51800": r"2: .*quotes around it: publicEndpoint: '\[2001:db8::7\]:51800'",

@@ -34,6 +34,7 @@ def test_variables_can_say_all_that_a_file_says() -> None:
         ("SMEG_PUBLIC_ENDPOINT", "[2001:db8::1]:51801", 'publicEndpoint: "[2001:db8::1]:51801"'),
         ("SMEG_PUBLIC_ENDPOINT", "[2001:db8::1]:1, 192.0.2.1,", 'publicEndpoint: ["[2001:db8::1]:1", 192.0.2.1]'),
         ("SMEG_IMPORT_ROUTES", "!10.0.0.0/8", 'importRoutes: "!10.0.0.0/8"'),
+        ("SMEG_IMPORT_ROUTES", "none", "importRoutes: none"),
         ("SMEG_SERVICES", "- http:80\n- dns:53/udp\n", "services: [http:80, dns:53/udp]"),
         ("SMEG_POST_UP", "/bin/echo a,b # c: d", 'postUp: "/bin/echo a,b # c: d"'),
         ("SMEG_SERVICES", "'http:80, ssh:22'", "services: [http:80, ssh:22]"),
