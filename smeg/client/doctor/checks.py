@@ -276,18 +276,24 @@ def _check_mtu(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 def _check_routing_rules(facts: Facts, config: Config) -> Iterable[Finding]:
-    if facts.networkd_removes_rules:
-        message = (
-            "systemd-networkd removes the routing rules of smeg-node whenever it sets up an interface; smeg-node adds "
-            "them again within a second"
-        )
-        hint = (
-            "to keep them, add ManageForeignRoutingPolicyRules=no to the section [Network] of "
-            "/etc/systemd/networkd.conf, and restart systemd-networkd"
-        )
-        yield Finding("routing", State.WARNING, message, hint)
-    else:
+    if facts.networkd_removes_rules == "no":
         yield Finding("routing", State.GOOD, "systemd-networkd is not set to remove the routing rules of smeg-node")
+        return
+
+    if facts.networkd_removes_rules == "until-restart":
+        when = "until its next start, "
+        hint = "its configuration is right; reboot, or run `sudo systemctl restart systemd-networkd`"
+    else:
+        when = ""
+        hint = (
+            "add ManageForeignRoutingPolicyRules=no to the section [Network] of the last file that `systemd-analyze "
+            "cat-config systemd/networkd.conf` shows, and restart systemd-networkd"
+        )
+    message = (
+        f"{when}systemd-networkd removes the routing rules of smeg-node whenever it sets up an interface; smeg-node "
+        "adds them again within a second"
+    )
+    yield Finding("routing", State.WARNING, message, hint)
 
 
 def _check_dns(facts: Facts, config: Config) -> Iterable[Finding]:

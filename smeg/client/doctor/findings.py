@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from enum import StrEnum
+from typing import Literal
 
 from msgspec import Struct, field
 
@@ -130,7 +131,7 @@ class Facts(Struct, frozen=True):
     """The names of the interfaces that have `addresses`. They need not include `link`."""
     tests: tuple[MeshPortTest, ...] = ()
     firewalls: tuple[Firewall, ...] = ()
-    networkd_removes_rules: bool = False
+    networkd_removes_rules: Literal["no", "until-restart", "yes"] = "no"
     """Whether systemd-networkd removes smeg-node's policy routing rules."""
     firewall_errors: tuple[str, ...] = ()
     """The errors in reading the firewalls, usually for lack of permission."""

@@ -15,17 +15,17 @@ from typing import Literal
 from smeg import __file__ as package_file
 from smeg import __version__
 from smeg.client.doctor.findings import DaemonFacts, Facts
+from smeg.client.doctor.networkd import networkd_removes_rules
 from smeg.config.configuration import Config
 from smeg.edges.disk.files import is_mounted_read_only
 from smeg.edges.netlink.host_routes import default_routes
-from smeg.edges.system.commands import find_program, run
+from smeg.edges.system.commands import find_program
 from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
 from smeg.edges.system.interfaces import all_addresses
 from smeg.edges.system.sysctls import IPV6_CONF, ipv6_state, read_kernel_file
 from smeg.edges.underlay.addresses import local_addresses
 from smeg.edges.underlay.remote_hosts import UnresolvableError, resolve
 from smeg.errors import LocalError, Problem
-from smeg.model.host_setup.kernel_routing import PROTOCOL
 from smeg.problems.kind import without_surrogates
 
 MAX_NAMES = 16
@@ -33,9 +33,6 @@ RESOLVE_SECONDS = 2.0
 _IPV4_CONF = Path("/proc/sys/net/ipv4/conf")
 _TIME_ERROR = 5
 """adjtimex(2) returns this while the clock is not synchronised."""
-_NETWORKD_KEY = "ManageForeignRoutingPolicyRules"
-_FALSE_SPELLINGS = {"no", "false", "off", "0", "n", "f"}
-"""The spellings of false in systemd.syntax(7)."""
 
 
 def collect_facts(
@@ -65,7 +62,7 @@ def collect_facts(
         link=_default_interface_and_mtu(),
         addresses=addresses,
         links=tuple(sorted({each.interface for each in all_addresses() if str(each.address) in addresses})),
-        networkd_removes_rules=_networkd_removes_rules(),
+        networkd_removes_rules=networkd_removes_rules(),
         lookup_errors=_lookup_errors([*own_hosts, *names]),
         resolver_error=resolver_error,
         daemon=daemon,
@@ -149,22 +146,6 @@ def _default_interface_and_mtu() -> tuple[str, int] | None:
         if mtu.isdecimal():
             return without_surrogates(route.interface), int(mtu)
     return None
-
-
-def _networkd_removes_rules() -> bool:
-    """Whether systemd-networkd would remove smegmesh's policy routing rules. By default it removes all foreign rules
-    whenever it configures an interface: networkd.conf(5)."""
-    has_rules = f"proto {PROTOCOL}" in run(["ip", "-6", "-N", "rule"]).output
-    if not has_rules or not run(["systemctl", "is-active", "systemd-networkd.service"]).worked:
-        return False
-    return not networkd_keeps_rules(run(["systemd-analyze", "cat-config", "systemd/networkd.conf"]).output)
-
-
-def networkd_keeps_rules(configuration: str) -> bool:
-    """`configuration` is the content of all configuration files, one after the other. The last setting counts."""
-    assignments = (line.partition("=") for line in configuration.splitlines())
-    values = [value.strip().lower() for key, _, value in assignments if key.strip() == _NETWORKD_KEY]
-    return bool(values) and values[-1] in _FALSE_SPELLINGS
 
 
 def _lookup_errors(hosts: Iterable[str]) -> dict[str, str]:

@@ -579,9 +579,10 @@ go_back() {
   before=$(readlink "$versions/previous")
   require_same_state_format "$before" "see \`smeg-cli manual upgrade\`"
   set_link "$prefix" "$before"
-  # An unsupported version may not know this file, and would never remove it. Others install it with their service.
-  generator=/usr/local/lib/systemd/system-generators/smeg-mounts-generator
-  [ ! -w "$generator" ] || rm "$generator"
+  # An earlier version may not know these files, and would never remove them. Others install them with their service.
+  for file in system-generators/smeg-mounts-generator networkd.conf.d/10-smegmesh.conf; do
+    [ ! -w "/usr/local/lib/systemd/$file" ] || rm "/usr/local/lib/systemd/$file"
+  done
   restarted=yes
   if service_is_started || { has_systemd && systemctl --quiet is-enabled smeg-node 2>/dev/null; }; then
     # Versions without a manifest cannot adopt a wireguard-go of the user smeg-node.

@@ -21,6 +21,7 @@ from smeg.edges.packaging.folder import make_world_readable
 from smeg.edges.packaging.running import PACKAGING, run
 from smeg.edges.packaging.tools import ARCHITECTURES, Tools
 from smeg.edges.system.installation import MANIFEST, read_manifest
+from smeg.edges.system.service import DROP_INS, NAME
 
 INSTALL_DIR = "usr/lib/smegmesh"
 """Where a .deb or an .rpm installs the folder."""
@@ -165,8 +166,10 @@ def _add_documentation(folder: Path, share: Path, kind: Kind) -> None:
 
 
 def _add_units(units: Path) -> None:
-    (units / "nftables.service.d").mkdir(parents=True)
-    shutil.copy(_UNITS / "nftables.conf", units / "nftables.service.d/smeg-exit.conf")
+    for path, file in DROP_INS[NAME].items():
+        drop_in = units.parent / path
+        drop_in.parent.mkdir(parents=True)
+        shutil.copy(_UNITS / file, drop_in)
     for unit in _UNITS.glob("*.service"):
         _copy_for_package(unit, units, 0o644)
     for generator in _UNITS.glob("*-generator"):

@@ -29,8 +29,13 @@ SSO = "smeg-sso"
 API_TOKEN_FILE = Path("/var/lib/smeg-api/token")
 _COMPANIONS = {NAME: ("smeg-exit",)}
 """The units that are installed, enabled and removed together with a main unit. `smeg-exit` loads the kill switch."""
-_DROP_INS = {NAME: {"nftables.service.d/smeg-exit.conf": "nftables.conf"}}
-"""Drop-ins for foreign units: the path below a unit folder, and the shipped file with its text."""
+DROP_INS = {
+    NAME: {
+        "system/nftables.service.d/smeg-exit.conf": "nftables.conf",
+        "networkd.conf.d/10-smegmesh.conf": "networkd.conf",
+    }
+}
+"""Drop-ins for other services: the path below a folder such as /usr/lib/systemd, and the shipped file with its text."""
 UNITS = Path("/usr/local/lib/systemd/system")
 """The unit folder for installations without a package. An administrator's units in /etc take precedence."""
 _GENERATORS = {NAME: (UNITS.with_name("system-generators") / "smeg-mounts-generator",)}
@@ -76,7 +81,7 @@ class Systemd:
         self._on_wait = on_wait
         self._unit = f"{name}.service"
         self._companions = _COMPANIONS.get(name, ())
-        self._drop_ins = _DROP_INS.get(name, {})
+        self._drop_ins = DROP_INS.get(name, {})
         self._generators = _GENERATORS.get(name, ())
         self.log_hint = f"journalctl --unit {name}"
         """The shell command that shows why the service did not start."""
@@ -135,9 +140,10 @@ class Systemd:
         for name in (self._name, *self._companions):
             for folder in (UNITS, _RUNTIME_UNITS):
                 (folder / f"{name}.service").unlink(missing_ok=True)
-        for drop_in in (folder / path for folder in (UNITS, _RUNTIME_UNITS) for path in self._drop_ins):
-            drop_in.unlink(missing_ok=True)
-            if drop_in.parent.is_dir() and not any(drop_in.parent.iterdir()):
+        drop_ins = (folder.parent / path for folder in (UNITS, _RUNTIME_UNITS) for path in self._drop_ins)
+        for drop_in in filter(Path.exists, drop_ins):
+            drop_in.unlink()
+            if not any(drop_in.parent.iterdir()):
                 drop_in.parent.rmdir()
         for generator in filter(Path.exists, self._generators):
             generator.unlink()
@@ -175,7 +181,7 @@ class Systemd:
             return
 
         texts = {folder / f"{name}.service": unit_text(name) for name in (*self._companions, self._name)}
-        texts |= {folder / path: _shipped_text(file) for path, file in self._drop_ins.items()}
+        texts |= {folder.parent / path: _shipped_text(file) for path, file in self._drop_ins.items()}
         texts |= {path: _shipped_text(path.name) for path in self._generators if can_write(path)}
 
         changed = {path: text for path, text in texts.items() if not path.exists() or path.read_text() != text}
@@ -340,6 +346,9 @@ def make_api_user() -> bool:
 def _write(path: Path, text: str, mode: int) -> None:
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
+        # systemd-networkd does not run as root, and a strict umask may have closed these folders, also in the past.
+        for folder in path.parents[:2]:
+            folder.chmod(folder.stat().st_mode | 0o055)
         path.write_text(text)
         path.chmod(mode)
     except OSError as error:
