@@ -23,7 +23,7 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 
 NO_ROUTE = "it has no route there"
-NO_TUNNELS = "it has no tunnels, because it cannot enforce access rules"
+NO_TUNNELS = "it has no tunnels to non-admins, because it cannot enforce access rules"
 NO_UPLINK = "its uplink does not answer"
 NO_EXIT = "the exit that it uses itself is gone"
 LOOP = "the exit that it is set to use leads back to it"

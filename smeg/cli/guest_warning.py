@@ -14,4 +14,5 @@ def warn_of_tunnels_lost_to_guest(settings: CliSettings, mesh: str, tags: Collec
         return
     for row in settings.ask(RULES_BRIEF({"mesh": mesh}))["without_nftables"]:
         if row["has_tunnels"]:
-            report("warning", f"{row['name']} will have no tunnels while the mesh has a guest: {row['problem']}")
+            effect = "will have no tunnels to non-admins while the mesh has a guest"
+            report("warning", f"{row['name']} {effect}: {row['problem']}")

@@ -29,7 +29,7 @@ REASONS = {
     "silent-through-relay": "WireGuard gets no answer from {to} through its relay",
     "dead": "{source} sees {to} as offline",
     "no-relay": "{source} reaches no peer that could relay",
-    "no-tunnels": "{source} or {to} has no tunnels, because it cannot enforce access rules",
+    "no-tunnels": "{source} or {to} has given up the tunnel, because it cannot enforce access rules",
     "": "",
 }
 _UNKNOWN = "something that this version of smegmesh does not know"

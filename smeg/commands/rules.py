@@ -22,9 +22,9 @@ class EnforcingMember(NodeName):
     version: int
     problem: str
     has_tunnels: bool
-    """False if the member has no tunnels because of its `problem`."""
+    """False if the member has no tunnels to non-admins because of its `problem`."""
     needs_nftables: bool
-    """Whether the member lacks nftables, and so has no tunnels while the mesh has rules or guests."""
+    """Whether the member lacks nftables, and so has no tunnels to non-admins while the mesh has rules or guests."""
     lists_addresses: bool
     """Whether the member's filter lists single addresses, and so leaves out a guest who has yet to join."""
 

@@ -108,17 +108,11 @@ NAT_NOT_LOADED = nft_problem_kind(
     Scope.MESH,
     "The NAT table could not be loaded. Subnet routers, exit nodes and the IPv4 traffic of devices need it.",
 )
-ACL_FAILED_OPEN = nft_problem_kind(
-    "rules-open",
-    Severity.PROBLEM,
-    Scope.MESH,
-    "The access rules could not be loaded, and the host may allow every member.",
-)
 ACL_FAILED_CLOSED = nft_problem_kind(
     "rules-closed",
     Severity.PROBLEM,
     Scope.MESH,
-    "The access rules could not be loaded, and the host blocks all members.",
+    "The access rules could not be loaded, and the host blocks all members, or all but admins.",
 )
 ACL_OUTDATED = nft_problem_kind(
     "rules-outdated",

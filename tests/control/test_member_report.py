@@ -28,15 +28,15 @@ def report(fed: FedDashboard, path_to: str = "") -> dict:
 @pytest.mark.parametrize(
     ("mesh", "has_lab", "problems"),
     [
-        (HOME.id, True, {"store-failed", "rules-open"}),
+        (HOME.id, True, {"store-failed", "rules-closed"}),
         (LAB.id, True, {"store-failed"}),
         ("", True, {"store-failed"}),
-        ("", False, {"store-failed", "rules-open"}),
+        ("", False, {"store-failed", "rules-closed"}),
     ],
     ids=["own mesh", "other mesh", "either mesh", "only mesh"],
 )
 def test_a_problem_of_a_mesh_is_reported_only_to_its_admins(mesh, has_lab, problems):
-    found = report(with_problems(mesh, "store-failed", "rules-open", has_lab=has_lab))
+    found = report(with_problems(mesh, "store-failed", "rules-closed", has_lab=has_lab))
     assert set(found["problems"]) == problems
     assert "secret" not in str(found)
 

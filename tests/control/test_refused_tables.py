@@ -40,11 +40,9 @@ def status_with(world: World, problems: Iterable[Problem]) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("version", "instead", "code", "words"),
     [
-        (3, FallbackPolicy.OPEN, "rules-open", "allows all members"),
         (3, FallbackPolicy.CLOSED, "rules-closed", "blocks all members"),
         (3, FallbackPolicy.EARLIER_RULES, "rules-outdated", "earlier rules"),
-        (3, FallbackPolicy.UNKNOWN, "rules-open", "may allow all members"),
-        (3, FallbackPolicy.NO_TUNNELS, "rules-closed", "has no tunnels"),
+        (3, FallbackPolicy.ADMINS_ONLY, "rules-closed", "has no tunnels to non-admins"),
         (0, FallbackPolicy.CLOSED, "rules-closed", "blocks all members"),
     ],
 )
@@ -61,7 +59,7 @@ def test_status_says_whom_the_host_lets_in(
 
 def test_a_host_without_nftables_is_healthy_until_the_mesh_has_rules(world: World) -> None:
     assert status_with(world, enforcement_problems(0, NO_NFT, FallbackPolicy.OPEN))["healthy"]
-    (problem,) = status_with(world, enforcement_problems(1, NO_NFT, FallbackPolicy.OPEN))["problems"]
+    (problem,) = status_with(world, enforcement_problems(1, NO_NFT, FallbackPolicy.ADMINS_ONLY))["problems"]
     assert "apt install nftables" in problem["hint"]
 
 

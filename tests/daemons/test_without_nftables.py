@@ -1,4 +1,4 @@
-"""A host without nftables has no tunnels while its mesh has rules or guests, and says so."""
+"""A host without nftables admits only admins while its mesh has rules or guests, and says so."""
 
 from collections.abc import Iterator
 
@@ -26,7 +26,11 @@ def apply_rules(admin: Node) -> None:
 
 
 def is_closed(node: Node) -> bool:
-    return "rules-closed" in node.problems() and not node.wireguard_peers()
+    return "rules-closed" in node.problems()
+
+
+def said(node: Node, *command: str) -> str:
+    return " ".join(node.cli(*command, check=False).stdout.split())
 
 
 def test_the_join_names_the_package_and_the_tunnels_follow_the_rules_and_the_guests(nodes) -> None:
@@ -40,26 +44,20 @@ def test_the_join_names_the_package_and_the_tunnels_follow_the_rules_and_the_gue
 
     admin.call("rules-remove", mesh=MESH)
     wait_for("it answers", lambda: admin.pings(bare.address(MESH)), 30)
-    warning = "bare will have no tunnels while the mesh has a guest"
+    warning = "bare will have no tunnels to non-admins while the mesh has a guest"
     wait_for("invite warns", lambda: warning in admin.cli("invite", "--tag", "guest").stderr, 10)
     previewed = admin.cli("rules", "diff", "-", input="allow: [{from: ada}]")
     assert "bare cannot enforce rules, so it has no tunnels" in previewed.stderr
     assert warning in admin.cli("grant", "ada", "--tag", "guest").stderr
     wait_for("a guest closes it", lambda: is_closed(bare), 10)
 
-    def said(node: Node, *command: str) -> str:
-        return " ".join(node.cli(*command, check=False).stdout.split())
-
-    wait_for("the admin learns it", lambda: f"bare has no tunnels in {MESH}" in said(admin, "status"), 10)
-    assert "bare has no tunnels, because the mesh has guests" in said(admin, "rules", "status")
-    because = f"has no tunnels in {MESH}, because it cannot enforce access rules: nft is not installed"
-    assert f"not reached: bare {because}" in said(admin, "why", "bare")
-    assert f"not reached: this host {because}" in said(bare, "why", "ada")
-    assert f"this host has no tunnels in {MESH}" in said(bare, "status")
+    wait_for("the admin learns it", lambda: f"no tunnels to non-admins in {MESH}" in said(admin, "status"), 10)
+    assert "bare has no tunnels to non-admins, because the mesh has guests" in said(admin, "rules", "status")
+    assert f"this host has no tunnels to non-admins in {MESH}" in said(bare, "status")
 
 
 @pytest.mark.long
-def test_clients_leave_it_and_it_recovers_once_nftables_is_installed(nodes) -> None:
+def test_clients_are_kept_out_and_it_recovers_once_nftables_is_installed(nodes) -> None:
     admin, bare, laptop = nodes
     all_at_once(node.start for node in nodes)
     form_mesh(list(nodes), MESH)
@@ -67,11 +65,15 @@ def test_clients_leave_it_and_it_recovers_once_nftables_is_installed(nodes) -> N
 
     apply_rules(admin)
     wait_for("the rules close it", lambda: is_closed(bare), 10)
-    wait_for("the admin relays", lambda: admin.members(MESH)["laptop"]["via"][0]["name"] == "ada", 30)
+    wait_for("the client is out", lambda: not laptop.pings(bare.address(MESH)), 10)
+    because = f"has no tunnels to non-admins in {MESH}, because it cannot enforce access rules: nft is not installed"
+    wait_for("it knows why", lambda: f"not reached: bare {because}" in said(laptop, "why", "bare"), 10)
+    assert f"not reached: this host {because}" in said(bare, "why", "laptop")
     wait_for("the others work", lambda: laptop.pings(admin.address(MESH)), 30)
-    said = bare.cli("up", "--no-invite", check=False)
-    assert (said.returncode, "install nftables" in said.stderr) == (3, True), said
+    up = bare.cli("up", "--no-invite", check=False)
+    assert (up.returncode, "install nftables" in up.stderr) == (3, True), up
 
     bare.host.run(["sh", "-c", "umount $(cat hidden)"])
-    wait_for("allowed packets pass", lambda: bare.pings(admin.address(MESH)), 60)
+    wait_for("the rules are loaded", lambda: not is_closed(bare), 60)
+    wait_for("allowed packets pass", lambda: bare.pings(admin.address(MESH)), 20)
     assert not admin.pings(bare.address(MESH))

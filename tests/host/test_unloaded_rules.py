@@ -30,18 +30,26 @@ def versions():
         admin.apply(port)
         world.run(1.0)
         facts.append(view.facts)
-    return admin.key, [replace(facts_changed(view.id, each.members), facts=each) for each in facts]
+    authority = view.snapshot.authority
+    return admin.key, [replace(facts_changed(view.id, each.members), facts=each, authority=authority) for each in facts]
+
+
+def filtering_by(wanted: m.FilterWanted) -> FallbackPolicy:
+    if wanted.filter is None:
+        return FallbackPolicy.CLOSED
+    return FallbackPolicy.EARLIER_RULES if wanted.filter.has_owned_copy else FallbackPolicy.OPEN
 
 
 class Node:
     """The Rules core of a node whose interface has just been opened. The test stands in for the Host actor."""
 
     def __init__(self, versions, awaits_firewall: bool) -> None:
-        key, self._facts = versions
+        self.key, self._facts = versions
         self.mesh, self._now = self._facts[0].mesh, 0.0
-        self._core = Rules(key, Random(1), lambda: self._now)
+        self._core = Rules(self.key, Random(1), lambda: self._now)
         self.has_tunnels = not awaits_firewall
         self.guests = None
+        self.admins = frozenset()
         self.tell(m.MeshStarted(self.mesh, MESH, "fd00::1", INTERFACE))
         self.tell(m.InterfaceReady(self.mesh, INTERFACE, "kernel", 51820, awaits_firewall=awaits_firewall))
 
@@ -53,7 +61,7 @@ class Node:
             if isinstance(message, m.FilterWanted):
                 self.wanted = message
             elif isinstance(message, m.TunnelsAllowed):
-                self.has_tunnels, self.guests = message.has_tunnels, message.guests
+                self.has_tunnels, self.guests, self.admins = message.has_tunnels, message.guests, message.admins
             elif isinstance(message, m.RulesEnforced):
                 self.report = message
 
@@ -63,10 +71,14 @@ class Node:
         vars(facts)["guests"] = frozenset(guests)
         self.tell(replace(message, facts=facts))
 
-    def load(
-        self, error: NftError | None = None, fallback=FallbackPolicy.OPEN, wanted: m.FilterWanted | None = None
-    ) -> None:
+    def learn_admins(self, version: int, change) -> None:
+        message = self._facts[version]
+        self.tell(replace(message, authority=replace(message.authority, admins=change(message.authority.admins))))
+
+    def load(self, error: NftError | None = None, fallback=None, wanted: m.FilterWanted | None = None) -> None:
+        """`fallback` is what the kernel has afterwards. By default the wanted table, or none after an error."""
         wanted = wanted or self.wanted
+        fallback = fallback or (FallbackPolicy.OPEN if error else filtering_by(wanted))
         echoed = wanted.guests, wanted.lists_addresses
         self.tell(m.FilterLoaded(self.mesh, wanted.number, wanted.version, error, fallback, *echoed))
 
@@ -103,7 +115,7 @@ def test_the_tunnels_of_a_mesh_without_rules_do_not_wait_for_a_hanging_nft(versi
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "code"), [(0, 1, "rules-open"), (1, 2, "rules-outdated"), (1, 0, "rules-outdated")]
+    ("old", "new", "code"), [(0, 1, "rules-closed"), (1, 2, "rules-outdated"), (1, 0, "rules-outdated")]
 )
 def test_a_change_of_the_rules_that_hangs_is_reported(versions, old: int, new: int, code: str) -> None:
     node = Node(versions, awaits_firewall=True)
@@ -111,26 +123,76 @@ def test_a_change_of_the_rules_that_hangs_is_reported(versions, old: int, new: i
     node.load()
     node.learn(new)
     node.wait(LOAD_SECONDS)
-    assert node.codes == [code]
-    node.load()
-    assert node.codes == []
-
-
-@pytest.mark.parametrize(("is_new", "code"), [(True, "rules-closed"), (False, "rules-open")])
-def test_a_refusal_of_the_table_that_denies_all_is_reported(versions, is_new: bool, code: str) -> None:
-    node = Node(versions, awaits_firewall=is_new)
-    node.load(REFUSED)
-    assert (node.codes, node.has_tunnels) == ([code], not is_new)
+    assert (node.codes, node.has_tunnels) == ([code], bool(old))
     node.load()
     assert (node.codes, node.has_tunnels) == ([], True)
 
 
-@pytest.mark.parametrize("fallback", FallbackPolicy)
-def test_a_new_interface_whose_rules_are_refused_gets_tunnels_only_under_another_filter(versions, fallback) -> None:
-    node = Node(versions, awaits_firewall=True)
-    node.learn(1)
+@pytest.mark.parametrize(("is_new", "codes"), [(True, ["rules-closed"]), (False, [])])
+def test_a_refusal_of_the_table_that_denies_all_leaves_the_tunnels_as_they_are(versions, is_new: bool, codes) -> None:
+    node = Node(versions, awaits_firewall=is_new)
+    node.load(REFUSED)
+    assert (node.codes, node.has_tunnels) == (codes, not is_new)
+    node.load()
+    assert (node.codes, node.has_tunnels) == ([], True)
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+@pytest.mark.parametrize(("version", "guests"), [(1, ()), (0, [GUEST])])
+@pytest.mark.parametrize("fallback", sorted({*FallbackPolicy} - {FallbackPolicy.ADMINS_ONLY}, key=str))
+def test_after_a_refusal_only_admins_have_tunnels_unless_another_table_filters(
+    versions, is_new: bool, version: int, guests, fallback
+) -> None:
+    node = Node(versions, awaits_firewall=is_new)
+    node.learn(version, guests)
     node.load(REFUSED, fallback)
-    assert node.has_tunnels == (fallback in (FallbackPolicy.CLOSED, FallbackPolicy.EARLIER_RULES))
+    is_filtered = fallback in (FallbackPolicy.CLOSED, FallbackPolicy.EARLIER_RULES)
+    assert (node.has_tunnels, node.admins) == ((True, set()) if is_filtered else (False, {node.key}))
+    assert node.codes == ["rules-outdated" if fallback is FallbackPolicy.EARLIER_RULES else "rules-closed"]
+    node.load()
+    assert (node.codes, node.has_tunnels) == ([], True)
+
+
+@pytest.mark.parametrize("awaits_guest", [False, True])
+def test_a_refusal_costs_a_mesh_without_rules_and_guests_no_tunnel(versions, awaits_guest: bool) -> None:
+    node = Node(versions, awaits_firewall=False)
+    node.learn(0, awaits_guest=awaits_guest)
+    node.load(REFUSED)
+    assert (node.codes, node.has_tunnels) == ([], True)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [lambda admins: (), lambda admins: tuple(replace(each, grant=replace(each.grant, expires=0)) for each in admins)],
+    ids=["removed", "expired"],
+)
+def test_a_former_admin_loses_its_tunnel_while_the_failure_lasts(versions, change) -> None:
+    node = Node(versions, awaits_firewall=False)
+    node.learn(1)
+    node.load(REFUSED)
+    node.learn_admins(1, change)
+    assert (node.has_tunnels, node.admins) == (False, set())
+
+
+@pytest.mark.parametrize("is_adopted", [True, False])
+@pytest.mark.parametrize("left", [FallbackPolicy.OPEN, FallbackPolicy.EARLIER_RULES])
+def test_the_table_of_the_previous_daemon_counts_only_if_it_filters(versions, is_adopted: bool, left) -> None:
+    node = Node(versions, awaits_firewall=not is_adopted)
+    node.load(fallback=left)
+    assert node.has_tunnels == (is_adopted or left is FallbackPolicy.EARLIER_RULES)
+    node.learn(1)
+    node.wait(LOAD_SECONDS)
+    assert node.has_tunnels == (left is FallbackPolicy.EARLIER_RULES)
+
+
+def test_a_late_table_from_before_the_rules_opens_no_tunnel(versions) -> None:
+    node = Node(versions, awaits_firewall=False)
+    node.learn(0)
+    open_table = node.wanted
+    node.learn(1)
+    node.wait(LOAD_SECONDS)
+    node.load(wanted=open_table)
+    assert (node.codes, node.has_tunnels) == (["rules-closed"], False)
 
 
 @pytest.mark.parametrize("is_new", [True, False])
@@ -142,7 +204,7 @@ def test_a_host_without_nft_has_no_problem_while_its_rules_are_unknown(versions,
 
 
 @pytest.mark.parametrize(("version", "guests"), [(1, ()), (0, [GUEST])])
-def test_a_host_without_nft_has_no_tunnels_while_its_mesh_has_rules_or_guests(versions, version, guests) -> None:
+def test_a_host_without_nft_gives_up_its_tunnels_while_its_mesh_has_rules_or_guests(versions, version, guests) -> None:
     node = Node(versions, awaits_firewall=True)
     for _ in range(2):
         node.learn(0)
@@ -161,7 +223,7 @@ def test_only_a_guest_waits_for_the_table_that_limits_her(versions) -> None:
     open_table = node.wanted
     node.learn(0, [GUEST])
     node.load(wanted=open_table)
-    node.load(REFUSED)
+    node.load(REFUSED, FallbackPolicy.EARLIER_RULES)
     node.wait(10 * LOAD_SECONDS)
     assert (node.has_tunnels, node.guests) == (True, set())
     node.load()

@@ -1,4 +1,4 @@
-"""No tunnel accepts a guest's packets before the table for her is loaded, and all other packets keep their tunnels."""
+"""No tunnel accepts a guest's packets before the table for her is loaded, or any but an admin's without a table."""
 
 from ipaddress import IPv6Address, IPv6Network
 
@@ -86,7 +86,7 @@ def test_a_restart_changes_nothing_for_a_guest_until_a_table_is_loaded(view: Vie
     before, after = TunnelGate(), TunnelGate(awaits_firewall=True)
     before.guests = after.guests = frozenset(guests)
     before.allow(allowed(*guests) if had_tunnel else allowed())
-    after.adopt(before.restrict(desired_state(view, no_endpoints).peers, view))
+    after.adopt(before.restrict(desired_state(view, no_endpoints).peers, view), MESH.id)
     after.allow(replace(allowed(), guests=None))
     assert accepted(after, view, guests) == (guests if had_tunnel else [])
 
@@ -97,5 +97,39 @@ def test_a_closed_interface_has_only_the_peers_of_reachability_tests() -> None:
     assert set(closed) == {b"t" * 32}
 
     restarted = TunnelGate(awaits_firewall=True)
-    restarted.adopt(closed)
+    restarted.adopt(closed, MESH.id)
     assert not restarted.is_open
+
+
+def admitting_only(admin: Node) -> TunnelGate:
+    gate = TunnelGate()
+    assert gate.allow(m.TunnelsAllowed(MESH.id, "smeg-gate", False, admins=frozenset([admin.key])))
+    return gate
+
+
+@every_path
+@pytest.mark.parametrize("admin", [PEER, GUEST], ids=["the relay", "a client"])
+def test_without_a_table_only_the_own_addresses_of_admins_are_accepted(view: View, admin: Node) -> None:
+    exit_routes = Route(IPv6Network("::/0"), PEER.key), Route(IPv6Network("::ffff:0:0/96"), PEER.key)
+    view = replace(view, routes=(*view.routes, exit_routes[0]), ipv4=exit_routes[1:])
+    addresses = {node.key: view.members[node.key].address for node in (PEER, LAPTOP, GUEST)}
+    behind = [HER_SUBNET[1], PHONE_ADDRESS, PHONE_IPV4[0], IPv6Address("2001:db8:1::1"), IPv6Address("::ffff:1.2.3.4")]
+    sources = [*addresses.values(), HER_IPV4[0], *behind]
+
+    expected = [addresses[admin.key]] if admin.key != view.own else []
+    if admin is GUEST and not view.members.decrypting_relays:
+        expected.append(HER_IPV4[0])
+    assert accepted(admitting_only(admin), view, sources) == expected
+
+
+@every_path
+def test_without_a_table_members_stay_peers_so_that_they_relay_and_devices_do_not(view: View) -> None:
+    usual = desired_state(view, no_endpoints).peers
+    assert {*admitting_only(GUEST).restrict(usual, view)} == {*usual, BLACKHOLE_KEY} - {PHONE.wireguard}
+
+
+@every_path
+def test_the_tunnel_of_an_admin_does_not_open_the_gate_of_the_next_daemon(view: View) -> None:
+    restarted = TunnelGate(awaits_firewall=True)
+    restarted.adopt(admitting_only(GUEST).restrict(desired_state(view, no_endpoints).peers, view), MESH.id)
+    assert restarted.awaits_firewall

@@ -3,6 +3,7 @@
 from actors.host.edges.tables import Tables, fallback_filtering
 from actors.host.mailbox import Outbox
 from smeg import messages as m
+from smeg.model.host_setup.nft_text import table_name
 from smeg.model.settings.enforced_rules import FallbackPolicy
 
 
@@ -27,17 +28,24 @@ class AclTables:
     def load(self, check_all: bool) -> list[Outbox]:
         """Load the tables that have changed. `check_all`: also restore the others if the kernel's differ.
 
-        After a failure, `FilterLoaded` has the error and the `fallback` that is in effect instead. The ACL actor
-        then decides which tunnels are allowed."""
+        `FilterLoaded` has any error, and the filtering in effect. From these the ACL actor decides on the tunnels."""
         out: list[Outbox] = []
         meshes = self.wanted.keys() if check_all else self._changed_meshes
         for wanted in [self.wanted[mesh] for mesh in meshes if mesh in self.wanted]:
             error = self._tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
-            fallback = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
+            filtering = self._filtering(wanted.interface)
             echoed = wanted.guests, wanted.lists_addresses
-            out.append(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback, *echoed))
+            out.append(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, filtering, *echoed))
         self._changed_meshes.clear()
         return out
+
+    def _filtering(self, interface: str) -> FallbackPolicy:
+        found = fallback_filtering(interface)
+        if found is not FallbackPolicy.OPEN:
+            return found
+        # Only rules get an owned copy, which still applies after a flush.
+        name, owned = table_name(interface), self._tables.owned
+        return FallbackPolicy.EARLIER_RULES if name in owned or owned.is_inherited(name) else found
 
     def remove_unused(self, gone_interfaces: set[str]) -> None:
         unused = gone_interfaces - {each.interface for each in self.wanted.values()}

@@ -402,7 +402,7 @@ def _show_status(result: RulesInForce) -> None:
     cause = "guests" if result["text"] is None else "rules"
     for row in _without_tunnels(result):
         because = f", because the mesh has {cause}" if row["needs_nftables"] else ""
-        print_labelled("problem", f"{row['name']} has no tunnels{because}: {row['problem']}", "red")
+        print_labelled("problem", f"{row['name']} has no tunnels to non-admins{because}: {row['problem']}", "red")
     if result["text"] is None:
         print_labelled("note", NO_RULES, "yellow")
         _show_conflict(result)

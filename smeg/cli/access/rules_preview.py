@@ -81,7 +81,7 @@ def confirm_risks(result: CheckedRules, is_interactive: bool) -> None:
 
 def warn_of_unable_members(result: CheckedRules) -> None:
     for row in result["unable"]:
-        effect = ", so it has no tunnels while the mesh has rules" if row["needs_nftables"] else ""
+        effect = ", so it has no tunnels to non-admins while the mesh has rules" if row["needs_nftables"] else ""
         report("warning", f"{row['name']} cannot enforce rules{effect}: {row['problem']}")
 
 

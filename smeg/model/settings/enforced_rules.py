@@ -13,7 +13,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.membership.annex_table import Annexes
 from smeg.model.tracked_map import changed_keys
-from smeg.problems.host import ACL_FAILED_CLOSED, ACL_FAILED_OPEN, ACL_OUTDATED
+from smeg.problems.host import ACL_FAILED_CLOSED, ACL_OUTDATED
 from smeg.problems.nftables import NftError, nft_remedy
 from smeg.util.text_decoding import short_line
 
@@ -32,27 +32,24 @@ class FallbackPolicy(Enum):
     EARLIER_RULES = auto()
     """The last loaded rules still apply, to the members that were known then."""
     UNKNOWN = auto()
-    NO_TUNNELS = auto()
-    """The interface has no WireGuard peers: it is new and has no table, or nftables is not installed."""
+    ADMINS_ONLY = auto()
+    """No table filters, or nftables is not installed. So WireGuard allows only the admins' own addresses."""
 
 
 _FALLBACK_PROBLEMS = {
-    FallbackPolicy.OPEN: (ACL_FAILED_OPEN, "allows all members"),
     FallbackPolicy.CLOSED: (ACL_FAILED_CLOSED, "blocks all members"),
     FallbackPolicy.EARLIER_RULES: (ACL_OUTDATED, "still enforces earlier rules"),
-    FallbackPolicy.UNKNOWN: (ACL_FAILED_OPEN, "may allow all members"),
-    FallbackPolicy.NO_TUNNELS: (ACL_FAILED_CLOSED, "has no tunnels"),
+    FallbackPolicy.ADMINS_ONLY: (ACL_FAILED_CLOSED, "has no tunnels to non-admins"),
 }
+"""A host has the other policies only while it knows of nothing to deny."""
 
 
 def enforcement_problems(
-    version: int, error: NftError | None, fallback: FallbackPolicy, must_deny: bool = False, mesh: str = ""
+    version: int, error: NftError | None, fallback: FallbackPolicy, mesh: str = ""
 ) -> list[Problem]:
     """The problem to report if loading this `version` of the rules (0 if there are none) has failed with `error`.
-    `must_deny`: whether the host needs a filter even without a version, because of guests, or unknown or lost rules.
     `mesh` is its name, if that is known."""
-    is_rightly_open = version == 0 and not must_deny and fallback in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)
-    if not error or is_rightly_open:
+    if not error or fallback not in _FALLBACK_PROBLEMS:
         return []
     kind, state = _FALLBACK_PROBLEMS[fallback]
     failed = "load the mesh's access rules" if version else "change its nftables table"
@@ -67,9 +64,11 @@ class Report(NamedTuple):
     has_tunnels: bool = True
     """False if the problem has cost the member its tunnels."""
     needs_nftables: bool = False
-    """Whether it lacks nftables, and so has no tunnels while the mesh has rules or guests."""
+    """Whether it lacks nftables, and so gives up its tunnels while the mesh has rules or guests."""
     lists_addresses: bool = False
     """Whether its loaded table lists single addresses, and so leaves out a guest who has yet to join."""
+    admits_admins: bool = False
+    """Without `has_tunnels`: whether it has kept those to admins. Release 2.0 keeps none."""
 
 
 def encode_report(
@@ -77,7 +76,7 @@ def encode_report(
 ) -> bytes:
     """The annex body. Empty if the mesh is open and the host has no problem."""
     if problem:
-        effects = {"tunnels": has_tunnels, "needs_nftables": needs_nftables}
+        effects = {"tunnels": has_tunnels, "needs_nftables": needs_nftables, "admits_admins": True}
         return orjson.dumps({"problem": problem[:MAX_PROBLEM_CHARACTERS], **effects})
     if lists_addresses:
         return orjson.dumps({"version": version, "lists_addresses": True})
@@ -91,6 +90,7 @@ class _ReportFields(Struct):
     """Absent if signed before 2.0, when members kept their tunnels."""
     needs_nftables: bool = False
     lists_addresses: bool = False
+    admits_admins: bool = False
 
 
 @reads_json(LABEL, _ReportFields, otherwise=Report())
@@ -100,7 +100,7 @@ def _read(fields: _ReportFields) -> Report:
     problem = short_line(fields.problem, MAX_PROBLEM_CHARACTERS)
     if fields.tunnels is None:
         return Report(problem=problem)
-    return Report(problem=problem, has_tunnels=fields.tunnels, needs_nftables=fields.needs_nftables)
+    return Report(0, problem, fields.tunnels, fields.needs_nftables, admits_admins=fields.admits_admins)
 
 
 def read_report(annexes: Mapping[str, Annex]) -> Report:

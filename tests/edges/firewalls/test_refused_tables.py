@@ -48,18 +48,28 @@ assert Tables().ensure_rules("eth0", None) is None
 assert after_a_refusal(Tables()) is FallbackPolicy.EARLIER_RULES, "also for the next daemon"
 """
 INTERIM = """
-import os
+import os, subprocess
+from smeg.acl.nft_table import rules_filter
+from smeg.acl.targets import Target
 from smeg import messages as m
 from actors.host.edges.acl_tables import AclTables
 from smeg.problems.nftables import NftError
 from actors.host.edges.tables import Tables
+from smeg.model.settings.enforced_rules import FallbackPolicy
 
 acls = AclTables(Tables())
 acls.update(m.FilterWanted("mesh", "eth0", None))
 os.environ["REFUSED"] = "."
 assert acls.load(check_all=False) == [m.FilterLoaded("mesh", 0, 0, NftError("Error: refused"))]
 os.environ["REFUSED"] = "nothing at all"
-assert acls.load(check_all=True) == [m.FilterLoaded("mesh", 0, 0)]
+assert acls.load(check_all=True) == [m.FilterLoaded("mesh", 0, 0, None, FallbackPolicy.CLOSED)]
+
+acls.update(m.FilterWanted("mesh", "eth0", rules_filter("eth0", [Target((), is_self=True)], 1)))
+assert acls.load(check_all=False)[0].error is None
+subprocess.run(["nft", "flush ruleset"], check=True)
+os.environ["REFUSED"] = "."
+(flushed,) = acls.load(check_all=True)
+assert flushed.error and flushed.filtering is FallbackPolicy.EARLIER_RULES, "the owned copy is in force"
 """
 RELAY = """
 import os

@@ -7,11 +7,11 @@ from smeg.commands.rules import EnforcingMember, GuestFilters, RulesLoaded
 from smeg.commands.values import problem_row
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.problems.host import ACL_FAILED_CLOSED, ACL_FAILED_OPEN, ACL_OUTDATED
+from smeg.problems.host import ACL_FAILED_CLOSED, ACL_OUTDATED
 from smeg.util.notation import first_few
 
 MAX_LISTED = 10
-_LOAD_FAILURE_CODES = (ACL_FAILED_OPEN.code, ACL_FAILED_CLOSED.code, ACL_OUTDATED.code)
+_LOAD_FAILURE_CODES = (ACL_FAILED_CLOSED.code, ACL_OUTDATED.code)
 
 
 def rules_loaded(report: RulesReport, own: NodeKey, problems: Iterable[Problem]) -> RulesLoaded:

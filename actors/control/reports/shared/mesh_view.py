@@ -15,7 +15,7 @@ from smeg import messages as m
 from smeg.commands.exits import Advertiser
 from smeg.commands.members import MemberState
 from smeg.commands.values import SHORT_ID_LENGTH, MeshName, NodeName
-from smeg.crdt.admins import is_founder
+from smeg.crdt.admins import admin_members
 from smeg.crdt.former_members import FormerMembers
 from smeg.crdt.inventory import Inventory
 from smeg.dns.index import MeshNames
@@ -345,20 +345,8 @@ class MeshView(Struct):
         return self.table[key].record.name if key in self.table else ""
 
     @property
-    def admin_nodes(self) -> set[NodeKey]:
-        if self.snapshot is None:
-            return set()
-
-        keys: set[NodeKey] = set()
-        for admin in self.snapshot.authority.admins:
-            if admin.key in self.table:
-                keys.add(NodeKey(admin.key))
-                continue
-            # The admin key of the mesh's creator is not its node key.
-            founders = [each.key for each in self.table.certified_by_admins if is_founder(each.certified, admin)]
-            if len(founders) == 1:
-                keys.update(founders)
-        return keys
+    def admin_nodes(self) -> frozenset[NodeKey]:
+        return admin_members(self.snapshot.authority.admins if self.snapshot is not None else (), self.table)
 
     @property
     def admin_names(self) -> list[str]:

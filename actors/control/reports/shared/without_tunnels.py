@@ -1,4 +1,4 @@
-"""Explains members that report that they have no tunnels, because they cannot enforce the access rules (ACL)."""
+"""Explains members that report that they have given up tunnels, because they cannot enforce the access rules (ACL)."""
 
 from actors.control.reports.shared.mesh_view import MeshView
 from smeg.documents.keys import NodeKey
@@ -14,12 +14,16 @@ def lacks_tunnels(view: MeshView, member: NodeKey) -> bool:
 
 
 def why_no_tunnel(view: MeshView, own: NodeKey, member: NodeKey) -> str:
-    """Empty unless one of the two ends has no tunnels."""
-    for end in (own, member):
-        if lacks_tunnels(view, end):
-            name = "this host" if end == own else view.display_name(end)
-            problem = read_report(view.facts.annexes[end]).problem
-            return f"{name} has no tunnels in {view.name}, because it cannot enforce access rules: {problem}"
+    """Empty unless one of the two ends has given up its tunnel to the other."""
+    for end, other in ((own, member), (member, own)):
+        if not lacks_tunnels(view, end):
+            continue
+        report = read_report(view.facts.annexes[end])
+        if report.admits_admins and other in view.admin_nodes:
+            continue
+        name = "this host" if end == own else view.display_name(end)
+        tunnels = "no tunnels to non-admins" if report.admits_admins else "no tunnels"
+        return f"{name} has {tunnels} in {view.name}, because it cannot enforce access rules: {report.problem}"
     return ""
 
 
@@ -29,5 +33,6 @@ def notes_on_missing_tunnels(view: MeshView, own: NodeKey) -> list[Problem]:
     if not names:
         return []
     have, they = ("have", "they") if len(names) > 1 else ("has", "it")
-    message = f"{first_few(names)} {have} no tunnels in {view.name}, because {they} cannot enforce access rules"
+    because = f"because {they} cannot enforce access rules"
+    message = f"{first_few(names)} {have} no tunnels to non-admins in {view.name}, {because}"
     return [MEMBER_WITHOUT_TUNNELS.problem(message, mesh=view.name)]
