@@ -46,7 +46,7 @@ from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
 from smeg import messages as m
-from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved
+from smeg.edges.disk.saved_kill_switch import is_kill_switch_expected
 from smeg.edges.firewalls.direct_access import DirectAccessCheck
 from smeg.edges.firewalls.foreign_changes import ForeignChangeWatch
 from smeg.edges.netlink.host_watch import HostWatch
@@ -72,7 +72,7 @@ class HostActor(Actor[Inbox, Outbox]):
 
     def __init__(self, runtime: Runtime, settings: HostSettings, state_dir: Path) -> None:
         super().__init__(runtime)
-        self._reconciled_kill_switch = is_kill_switch_saved(state_dir) or has_kill_switch()
+        self._reconciled_kill_switch = is_kill_switch_expected(state_dir) or has_kill_switch()
         self._meshes = HostMeshes(settings, self._reconciled_kill_switch)
         self._confinement = Confinement(read_confined())
 

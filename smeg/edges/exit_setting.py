@@ -10,7 +10,7 @@ from ipaddress import ip_network
 from smeg.config.command_keys import exit_exception
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import load_exit_override
-from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved, load_kill_switch
+from smeg.edges.disk.saved_kill_switch import is_kill_switch_expected, load_kill_switch
 from smeg.edges.netlink.nftables_objects import has_kill_switch
 from smeg.edges.system.daemon_user import is_daemon_user
 from smeg.errors import LocalError
@@ -39,7 +39,7 @@ def with_exit_override(config: Config) -> Config:
 
 def _keeping_kill_switch(config: Config) -> ExitOverride:
     """The override to assume if nothing is known but whether there is a kill switch."""
-    is_on = is_kill_switch_saved(config.state_dir) or (config.has_interfaces and has_kill_switch())
+    is_on = is_kill_switch_expected(config.state_dir) or (config.has_interfaces and has_kill_switch())
     if is_on:
         # The key `exitUse` takes precedence over this.
         return ExitOverride(use=True, node=_UNKNOWN_EXIT)

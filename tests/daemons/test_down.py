@@ -10,6 +10,7 @@ from scenarios.real.hosts import Host, World
 from tests.daemons.emulated_internet import WEB_4, WEB_6, make_internet, route_to_internet
 from tests.daemons.fresh import fresh
 from tests.daemons.typing_up import cli
+from tests.helpers.child_calls import ROOT
 from tests.helpers.nodes import ask_daemon, make_world, wait_for
 
 pytestmark = pytest.mark.slow
@@ -34,6 +35,13 @@ def world() -> Iterator[World]:
     with make_world() as made:
         made.wireguard()
         yield made
+
+
+def after_firewall_reload() -> str:
+    """The command of the drop-in for nftables.service."""
+    drop_in = (ROOT / "smeg/edges/system/units/nftables.conf").read_text()
+    script = drop_in.split("'")[1].removeprefix("SMEG_LOAD_EXIT=").replace("%%", "%")
+    return script.replace("/opt/smegmesh/bin/", "")
 
 
 def form_mesh(first: Host, second: Host, *options: str) -> tuple[str, str]:
@@ -111,13 +119,14 @@ def test_the_block_of_an_exit_is_lifted_only_on_request_and_is_back_before_the_d
     assert has_tunnel(laptop)
     assert (cli(laptop, "down", "--keep-block")["blocked"], internet()) == (True, {False})
     broken = "echo '[' > broken.yaml; smeg-node --config broken.yaml --restore-block || true"
-    for at_boot in ("smeg-node --restore-block", broken, "smeg-node", "smeg-cli down --keep-block"):
+    lost = f"rm /var/lib/smegmesh/exit.nft; {after_firewall_reload()}"
+    for at_boot in ("smeg-node --restore-block", broken, lost, "smeg-node", "smeg-cli down --keep-block"):
         laptop.run(["sh", "-ec", REBOOT])
         assert internet() == {True}
         laptop.run(["sh", "-ec", f"{at_boot}; nft list table inet smeg-packet-path; nft flush ruleset"])
         assert internet() == {False}, f"routing still blocks after `{at_boot}` and a flush"
     assert (cli(laptop, "down", "--direct")["blocked"], internet()) == (False, {True})
-    laptop.run(["sh", "-ec", "smeg-node --restore-block; smeg-node"])
+    laptop.run(["sh", "-ec", f"{after_firewall_reload()}; smeg-node --restore-block; smeg-node"])
     assert internet() == {True}, "a boot does not restore a block that is lifted"
 
     laptop.run(["sh", "-c", 'mount --bind /bin/false "$(command -v smeg-node)"'])

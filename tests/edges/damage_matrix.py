@@ -30,6 +30,7 @@ from smeg.edges.disk.configured_token import NoRejoinMarkers
 from smeg.edges.disk.mesh_description import secret_keys
 from smeg.edges.disk.mesh_folder import MeshFolder
 from smeg.edges.disk.restored_name import write_restored_name
+from smeg.edges.disk.saved_kill_switch import delete_kill_switch
 from smeg.edges.disk.short_names_file import load_bindings, write_bindings
 from smeg.edges.disk.store import Store
 from smeg.edges.underlay.proxy_password import save_password, saved_password
@@ -56,6 +57,7 @@ def add_files_of_other_programs() -> None:
     write_restored_name(STATE, "restored")
     (STATE / "renamed").write_text("door restored\n")
     shutil.copy(STATE / "exit.nft", STATE / "exit.nft.lifted")
+    (STATE / "kill-switch-lifted").touch()
     write_bindings(STATE / "short-names-dns.json", {"nas": ""})
     (home,) = (key.parent for key in STATE.glob("meshes/*/root.key"))
     MeshFolder(home).write_endpoints([Endpoint("192.0.2.1", 51820)])
@@ -105,8 +107,9 @@ def faults_by_cell() -> dict[tuple[str, str], set[str]]:
 def _reset(damaged: files.StateFile | None) -> None:
     shutil.rmtree(STATE)
     shutil.copytree(INTACT, STATE)
-    if damaged is files.LIFTED_KILL_SWITCH:
-        (STATE / "exit.nft").unlink()  # Only one of the two exists at a time.
+    if damaged in KILL_SWITCHES:  # Only one of the two exists at a time.
+        (other,) = {*KILL_SWITCHES} - {damaged}
+        delete_kill_switch(STATE, other)
 
 
 def _faults(name: str, how: str, intact: Seen) -> Iterator[str]:

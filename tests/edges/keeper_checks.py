@@ -9,7 +9,7 @@ from itertools import product
 from pathlib import Path
 from random import Random
 
-from actors.host.edges.kill_switch import rearm_kill_switch, remove_kill_switch
+from actors.host.edges.kill_switch import lift_kill_switch, rearm_kill_switch, remove_kill_switch, restore_after_boot
 from actors.host.edges.reconciler import HostReconciler
 from actors.host.edges.sysctl_manager import SysctlManager
 from actors.host.layout import GLOBAL_FORWARDING
@@ -17,6 +17,8 @@ from actors.host.outcome import ApplyResult
 from scenarios.real.sysctls import add_namespace
 from smeg.cli.network.kill_switch_check import is_kill_switch_on
 from smeg.config.configuration import Config
+from smeg.edges.disk.exit_override import write_exit_override
+from smeg.edges.disk.saved_kill_switch import SavedKillSwitch, save_kill_switch
 from smeg.edges.netlink.host_watch import HostWatch, NftablesWatch
 from smeg.errors import LocalError
 from smeg.model.host_setup.forwarding import Mode
@@ -193,6 +195,39 @@ def a_saved_kill_switch_that_includes_files_is_refused(folder: Path) -> None:
     assert ("includes other files" in refusal, sh("nft list tables")) == (True, "")
 
 
+def a_lost_kill_switch_is_rebuilt_only_if_it_was_on(folder: Path) -> None:
+    config = Config(folder, folder, "host")
+
+    def is_on_after(restore) -> bool:
+        sh("nft flush ruleset")
+        restore(config)
+        return is_kill_switch_on()
+
+    folder.chmod(0o700)
+    write_exit_override(folder, ExitOverride(use=True))
+    assert not any(map(is_on_after, (restore_after_boot, rearm_kill_switch))), "there never was one"
+
+    save_kill_switch(folder, SavedKillSwitch("table inet lost {\n}\n", override=None))
+    for restore in (restore_after_boot, rearm_kill_switch):
+        (folder / "exit.nft").unlink()
+        assert is_on_after(restore)
+
+    (folder / "exit.nft").unlink()
+    assert lift_kill_switch(folder)
+    assert not is_on_after(restore_after_boot), "it is lifted"
+    assert is_on_after(rearm_kill_switch)
+
+    remove_kill_switch(folder)
+    assert not any(map(is_on_after, (restore_after_boot, rearm_kill_switch))), "the service is removed"
+
+    save_kill_switch(folder, SavedKillSwitch("table inet lost {\n}\n", override=None))
+    (folder / "exit.nft").rename(folder / "exit.nft.lifted")
+    assert not is_on_after(restore_after_boot), "release 2.0 has lifted it"
+    (folder / "exit.nft.lifted").unlink()
+    write_exit_override(folder, ExitOverride(use=False))
+    assert not is_on_after(restore_after_boot), "release 2.0 has turned it off"
+
+
 def _settings(folder: Path) -> SysctlManager:
     return SysctlManager(folder, lambda *_: None)
 
@@ -304,6 +339,7 @@ def the_file_of_former_settings_leads_to_no_other_file(folder: Path) -> None:
 CHECKS = (
     lost_sysctls_are_reported_only_if_a_daemon_has_run_since_the_boot,
     a_saved_kill_switch_that_includes_files_is_refused,
+    a_lost_kill_switch_is_rebuilt_only_if_it_was_on,
     the_file_of_former_settings_leads_to_no_other_file,
     the_sysctl_that_a_container_is_told_to_set_is_enough,
     a_share_is_set_up_on_a_full_disk_and_the_next_daemon_turns_its_forwarding_off,

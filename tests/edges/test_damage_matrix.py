@@ -24,14 +24,14 @@ WITHOUT_WITNESS = (
 )  # fmt: skip
 EXCEPTIONS = {
     **{(name, "missing"): UNREPORTED for name in WITHOUT_WITNESS},
-    **{(name, "missing"): WEAKER for name in ("exit.nft", "exit.nft.lifted", "stays-out.*")},
+    ("stays-out.*", "missing"): WEAKER,
     ("lock", "unreadable"): {"no start"},
     ("state.db-wal", "unreadable"): {"a cache is reported"},
 }
 
 LEFT_OUT_OF_BACKUPS = {
     "state.db-wal", "lock", "last-host", "machine.json", "sysctls.json", "exit.nft", "exit.nft.lifted", "ended.json",
-    "endpoints", "api.token.sign-ins", "notify-added",
+    "endpoints", "api.token.sign-ins", "notify-added", "kill-switch-on", "kill-switch-lifted",
 }  # fmt: skip
 
 

@@ -18,13 +18,14 @@ from actors.host.edges.sysctl_manager import SysctlManager
 from actors.host.edges.tables import Tables, remove_exit_chains
 from actors.host.plan import host_settings, plan_host
 from smeg.config.configuration import Config
-from smeg.edges.disk.files import store_errors, sync_folder
 from smeg.edges.disk.saved_kill_switch import (
     KillSwitchStep,
     SavedKillSwitch,
     delete_kill_switch,
+    is_kill_switch_expected,
     is_kill_switch_saved,
     load_kill_switch,
+    rename_kill_switch,
     save_kill_switch,
 )
 from smeg.edges.disk.shares_file import load_shares
@@ -41,9 +42,6 @@ from smeg.errors import LocalError
 from smeg.model.host_setup.host_plan import HostSettings
 from smeg.problems.host import KILL_SWITCH_NOT_REMOVED
 from smeg.util.replacing import replace
-
-_LIFTED_FILE = LIFTED_KILL_SWITCH.name
-"""The name of the saved table while the kill switch is *lifted* (temporarily off). A boot does not load it."""
 
 
 def run_step(step: KillSwitchStep, folder: Path, read_config: Callable[[], Config]) -> bool:
@@ -92,13 +90,15 @@ def remove_kill_switch(folder: Path) -> None:
 
 
 def lift_kill_switch(folder: Path) -> bool:
-    """Turn off the kill switch, and keep its saved table. Returns whether there was one. Raises `LocalError`."""
-    was_saved = _rename_if_exists(folder / KILL_SWITCH.name, folder / _LIFTED_FILE)
+    """Turn off the kill switch, and keep its saved table under a name that a boot does not load. Returns whether there
+    was one. Raises `LocalError`."""
+    was_saved = is_kill_switch_expected(folder)
+    rename_kill_switch(folder, KILL_SWITCH, LIFTED_KILL_SWITCH)
     try:
         remove_kill_switch(folder)
     except LocalError:
         if was_saved and has_kill_switch():  # It is still on, so the next boot has to restore it.
-            _rename_if_exists(folder / _LIFTED_FILE, folder / KILL_SWITCH.name)
+            rename_kill_switch(folder, LIFTED_KILL_SWITCH, KILL_SWITCH)
         raise
     return was_saved
 
@@ -106,9 +106,11 @@ def lift_kill_switch(folder: Path) -> bool:
 def rearm_kill_switch(config: Config) -> bool:
     """Load the saved table, if there is one. Returns whether the kill switch had been lifted. Raises `LocalError`."""
     folder = config.state_dir
-    was_lifted = is_kill_switch_saved(folder, LIFTED_KILL_SWITCH)
+    was_lifted = _is_to_be_restored(config, LIFTED_KILL_SWITCH)
     _load_table(config, LIFTED_KILL_SWITCH if was_lifted else KILL_SWITCH)
-    return _rename_if_exists(folder / _LIFTED_FILE, folder / KILL_SWITCH.name)
+    if was_lifted:
+        rename_kill_switch(folder, LIFTED_KILL_SWITCH, KILL_SWITCH)
+    return was_lifted
 
 
 def restore_routing(config: Config) -> None:
@@ -118,7 +120,7 @@ def restore_routing(config: Config) -> None:
     folder = config.state_dir
     exit_setting = with_exit_override(config).exit_in_force
     falls_back_to_direct = exit_setting.or_direct
-    if not is_kill_switch_saved(folder) or falls_back_to_direct:
+    if not _is_to_be_restored(config, KILL_SWITCH) or falls_back_to_direct:
         return
     sysctls = SysctlManager(folder, changed=lambda *_: None)
     with closing(RouteSocket()) as ip:
@@ -146,10 +148,20 @@ def restore_after_boot(config: Config) -> None:
         as_owner(config.state_dir, work=restore, result=object)
 
 
+def _is_to_be_restored(config: Config, file: StateFile) -> bool:
+    if is_kill_switch_saved(config.state_dir, file):
+        return True
+    is_lost = is_kill_switch_expected(config.state_dir, file)
+    # After a rollback, `exit off` of release 2.0 deletes the script and leaves its marker.
+    return is_lost and with_exit_override(config).exit_in_force.use is not False
+
+
 def _load_table(config: Config, file: StateFile) -> None:
-    """Load a saved `nft` script, unless the kernel already has a kill switch. A damaged script is first rebuilt from
-    the exit node setting. Raises `LocalError`."""
+    """Load a saved `nft` script, unless the kernel already has a kill switch. A damaged or lost script is first
+    rebuilt from the exit node setting. Raises `LocalError`."""
     refuse_link(config.state_dir / file.name)
+    if not _is_to_be_restored(config, file):
+        return
     saved, damage = load_kill_switch(config.state_dir, file)
     if damage is not None:
         saved = _rebuilt(with_exit_override(config))
@@ -176,13 +188,3 @@ def _rebuilt(config: Config) -> SavedKillSwitch:
     _, plan = plan_host(host_settings(replace(config, shared=shared)), meshes=(), facts=facts, has_kill_switch=True)
     assert plan.at_boot is not None, "a kill switch has a table"
     return boot_script(plan.at_boot, config.exit)
-
-
-def _rename_if_exists(file: Path, target: Path) -> bool:
-    refuse_link(file)
-    with store_errors(f"rename {file}"):
-        if not file.exists():
-            return False
-        file.replace(target)
-        sync_folder(target.parent)
-    return True

@@ -11,8 +11,7 @@ from pathlib import Path
 from smeg.client.configuring import load_config
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import write_exit_override
-from smeg.edges.disk.files import remove_file
-from smeg.edges.disk.saved_kill_switch import KillSwitchStep
+from smeg.edges.disk.saved_kill_switch import KillSwitchStep, delete_kill_switch
 from smeg.edges.disk.state_files import LIFTED_KILL_SWITCH
 from smeg.edges.disk.symlinks import refuse_links
 from smeg.edges.exit_setting import with_exit_override
@@ -61,5 +60,5 @@ def _turn_off(config: Config) -> bool:
     # `turned_off` is the value of the configuration key `exitUse` to override. It may change, so use a wildcard.
     after = ExitOverride(use=False, offer=before.offer, turned_off=ANY_EXIT_USE)
     write_exit_override(state_folder, after)
-    remove_file(state_folder / LIFTED_KILL_SWITCH.name)  # The table that `down --direct` has set aside for `up`.
+    delete_kill_switch(state_folder, LIFTED_KILL_SWITCH)  # The table that `down --direct` has set aside for `up`.
     return replace(config, exit=after).exit_in_force != replace(config, exit=before).exit_in_force

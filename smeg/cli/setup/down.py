@@ -26,7 +26,7 @@ from smeg.commands.shares import SHARES
 from smeg.config.configuration import Config
 from smeg.edges.disk.files import ensure_private_folder, store_errors, sync_folder, write_file
 from smeg.edges.disk.lock import LOCK_FILE, is_locked
-from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved
+from smeg.edges.disk.saved_kill_switch import is_kill_switch_expected
 from smeg.edges.exit_setting import with_exit_override
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import DOWN, MARKERS, SOCKET, is_daemon_of_machine, is_down
@@ -193,7 +193,7 @@ def _is_kill_switch_enabled(config: Config) -> bool:
     folder = config.state_dir
 
     def read() -> bool:
-        if not is_kill_switch_saved(folder):
+        if not is_kill_switch_expected(folder):
             return False
         allows_direct_fallback = with_exit_override(config).exit_in_force.or_direct
         return not allows_direct_fallback

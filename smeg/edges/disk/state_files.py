@@ -108,6 +108,12 @@ NODE_FILES = (
         in_backup=False),
     LIFTED_KILL_SWITCH := StateFile(
         "exit.nft.lifted", Format.NFT, Policy.GUARD, "The same after `down --direct`.", remedy="exit", in_backup=False),
+    KILL_SWITCH_MARKER := StateFile(
+        "kill-switch-on", Format.MARKER, Policy.CACHE, "`exit.nft` must exist.", never_follows_links=True,
+        in_backup=False),
+    LIFTED_KILL_SWITCH_MARKER := StateFile(
+        "kill-switch-lifted", Format.MARKER, Policy.CACHE, "`exit.nft.lifted` must exist.", never_follows_links=True,
+        in_backup=False),
     SHARES := StateFile(
         "shares.json", Format.JSON, Policy.SETTING, "The settings from `share` and `ipv4`.",
         remedy="shares"),
