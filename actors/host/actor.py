@@ -8,7 +8,7 @@ routing, forwarding, and accept rules in foreign firewalls.
    `PendingCommands` then answers the commands that wait for it.
 4. Foreign routes and firewalls can still break the setup. So `RouteCheck` asks the kernel where sample packets would
    go, `CounterCheck` reads nftables drop counters, and `DirectAccessCheck` finds Docker's rules that block containers.
-   On a subnet router, `LanMonitor` probes the LAN.
+   On a subnet router, `LanMonitor` probes the LAN. `ConntrackTable` keeps room for the host's connections.
 5. `verify_with_kernel` checks the routes that the Control actor has predicted for `smeg-cli why`.
 6. `ConnectionLogs` keeps and reads the tables for `smeg-cli connections`.
 
@@ -26,6 +26,7 @@ from actors.host.check_times import RETRY_AFTER, CheckTimes, interval_after
 from actors.host.confinement import Confinement
 from actors.host.edges.acl_tables import AclTables
 from actors.host.edges.connection_logs import ConnectionLogs
+from actors.host.edges.conntrack_table import ConntrackTable
 from actors.host.edges.counter_check import CounterCheck
 from actors.host.edges.inherited_confinement import read_confined
 from actors.host.edges.neighbour_probes import NeighbourProbes
@@ -89,6 +90,7 @@ class HostActor(Actor[Inbox, Outbox]):
         self._acls = AclTables(self._reconciler.tables)
         self._connection_logs = ConnectionLogs(self._log_recording_error)
         self._counters = CounterCheck()
+        self._conntrack = ConntrackTable(partial(self._log_sysctl, is_repair=False), self._log_conntrack_error)
         self._neighbour_probes = NeighbourProbes(self._log_probe_error)
         self._lans = LanMonitor(self._neighbour_probes)
         self._direct_access = DirectAccessCheck()
@@ -177,6 +179,7 @@ class HostActor(Actor[Inbox, Outbox]):
                 self._times.check_after_pause(reconcile_at)
             schedule.wake_at(self._times.next_at)
             self._counters.act(schedule)
+            self._conntrack.check(is_in_use=self._outcome.plan.packet_path is not None, now=schedule.now)
             self._lans.act(schedule)
         self._update_watched_descriptors(schedule)
 
@@ -193,7 +196,7 @@ class HostActor(Actor[Inbox, Outbox]):
         return out
 
     def problems(self) -> Iterable[Problem]:
-        checks = (self._route_check, self._counters, self._direct_access)
+        checks = (self._route_check, self._counters, self._conntrack, self._direct_access)
         found = [*self._problems_by_code.values(), *(problem for check in checks for problem in check.problems)]
         return [*found, *self._lans.problems(), *filter(None, [self._reconciler.damage])]
 
@@ -331,6 +334,9 @@ class HostActor(Actor[Inbox, Outbox]):
         level = "warning" if is_repair else "info"
         event = "repaired an overridden sysctl" if is_repair else "changed a sysctl"
         self.runtime.log(level, event, setting=setting, found=before, value=value)
+
+    def _log_conntrack_error(self, error: str) -> None:
+        self.runtime.log("info", "the conntrack table keeps its small limit", problem=error)
 
     def _log_recording_error(self, error: str) -> None:
         self.runtime.log("warning", "the connection log has failed", problem=error)

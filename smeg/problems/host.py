@@ -168,6 +168,14 @@ INBOUND_DROPPED = ProblemKind(
     _FIND_CHAIN_HINT,
     suspects=_SUSPECT_CHAINS_HINT,
 )
+CONNTRACK_FULL = ProblemKind(
+    "conntrack-full",
+    Severity.PROBLEM,
+    Scope.MACHINE,
+    "The kernel's connection tracking table is nearly full. When it is full, new connections are dropped.",
+    "run `sysctl net.netfilter.nf_conntrack_buckets={entries} net.netfilter.nf_conntrack_max={entries}` outside any "
+    "container; to keep that, put both into /etc/sysctl.d, and nf_conntrack into /etc/modules-load.d",
+)
 MESH_ADDRESSES_EXPOSED = nft_problem_kind(
     "mesh-addresses-open",
     Severity.NOTE,

@@ -43,6 +43,9 @@ COMMIT
 COMMIT
 END
 
+# The conntrack table of a machine with 1 GB.
+sysctl -qw net.netfilter.nf_conntrack_buckets=8192 net.netfilter.nf_conntrack_max=8192
+
 # The developer's own mesh, with the default ports, socket and state folder.
 "$programs/smeg-cli" up --no-invite >/run/laptop-up 2>&1 || { cat /run/laptop-up >&2; exit 1; }
 
@@ -55,6 +58,9 @@ for _ in $(seq 20); do
   sleep 3
 done
 
+conntrack=$(sysctl -n net.netfilter.nf_conntrack_buckets net.netfilter.nf_conntrack_max | xargs)
+[ "$conntrack" = '65536 65536' ] || { echo "The daemon has left conntrack's limits at $conntrack." >&2; exit 1; }
+
 describe() {
   ps -C smeg-node -o pid=,args=
   "$programs/smeg-cli" list-meshes
@@ -63,7 +69,7 @@ describe() {
   ip -brief address
   ip -4 rule; ip -6 rule; ip route
   nft --stateless list ruleset 2>&1
-  sysctl --all --pattern 'forward|rp_filter|bridge-nf'
+  sysctl --all --pattern 'forward|rp_filter|bridge-nf|nf_conntrack_(max|buckets)'
   find /etc/smegmesh /var/lib/smegmesh /run/smegmesh 2>&1 | sort
   cat /etc/hosts /etc/resolv.conf
 }
