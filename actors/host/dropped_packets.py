@@ -2,6 +2,7 @@
 
 nftables counters count the traffic at four priorities of the input, output and forward hooks. smegmesh has no chain
 between the first two counters or between the last two, so packets that vanish there were dropped by a foreign chain.
+`dropped_subnets.py` does the same for the answers from each subnet.
 """
 
 from collections import Counter
@@ -11,6 +12,7 @@ from itertools import product
 from msgspec import Struct
 
 from smeg.errors import Problem
+from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.host_setup.nft_text import MESHES, REPLY, REQUEST, Chains, only_ipv
 from smeg.problems.host import FORWARDING_DROPPED, INBOUND_DROPPED, OWN_TRAFFIC_DROPPED
 from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind
@@ -24,6 +26,7 @@ EXPIRY_SECONDS = 60.0
 """The problem clears this long after the last drop, even if no packet has passed."""
 POINTS = {"entered": -8, "before_rules": 4, "after_rules": 11, "passed": 2**31 - 1}
 """The hook priority of each counter. The tables with the meshes' access rules filter at 5 and at 10."""
+_MAX_NAMED_SUBNETS = 5
 _SKIP_OWN_PINGS = f"icmpv6 type {{ echo-request, echo-reply }} icmpv6 id {ECHO_ID} accept"
 _NOT_COUNTED = {
     "input": (f"iifname != {MESHES} accept", _SKIP_OWN_PINGS),
@@ -34,7 +37,7 @@ ListSuspectChains = Callable[[str, Collection[int]], Sequence[str]]
 """Returns the commands that list the chains which can drop packets of these families at this hook."""
 
 
-class _Flow(Struct, frozen=True):
+class Flow(Struct, frozen=True):
     """One kind of traffic that is counted. `selector` is its nftables match, and `kind` the problem of its loss."""
 
     name: str
@@ -46,15 +49,26 @@ class _Flow(Struct, frozen=True):
     def counter(self, family: int, point: str) -> str:
         return f"{self.name}{family}_{point}"
 
+    def subnet_set(self, point: str) -> str:
+        """The name of the set that counts by subnet, without its IP version."""
+        return f"{self.name}_{point}"
+
 
 _FORWARDED = "that this host forwards for members"
+FORWARDED_ANSWERS = Flow("answers", "forward", f"oifname {MESHES} {REPLY}", FORWARDING_DROPPED, f"answers {_FORWARDED}")
+ANSWERS_TO_HOST = Flow("answers_in", "input", REPLY, OWN_TRAFFIC_DROPPED, "answers from the meshes to this host")
+_BY_SUBNET = {
+    FORWARDED_ANSWERS: f"answers from {{subnets}} {_FORWARDED}",
+    ANSWERS_TO_HOST: "answers from {subnets} to this host",
+}
+"""The flows that are also counted by subnet, with the description of that part."""
 _FLOWS = (
-    _Flow("requests", "forward", f"iifname {MESHES} {REQUEST}", FORWARDING_DROPPED, f"requests {_FORWARDED}"),
-    _Flow("answers", "forward", f"oifname {MESHES} {REPLY}", FORWARDING_DROPPED, f"answers {_FORWARDED}"),
-    _Flow("requests_out", "output", REQUEST, OWN_TRAFFIC_DROPPED, "requests of this host into the meshes"),
-    _Flow("answers_in", "input", REPLY, OWN_TRAFFIC_DROPPED, "answers from the meshes to this host"),
-    _Flow("answers_out", "output", REPLY, OWN_TRAFFIC_DROPPED, "answers of this host to members"),
-    _Flow("requests_in", "input", REQUEST, INBOUND_DROPPED, "requests of members to this host"),
+    Flow("requests", "forward", f"iifname {MESHES} {REQUEST}", FORWARDING_DROPPED, f"requests {_FORWARDED}"),
+    FORWARDED_ANSWERS,
+    Flow("requests_out", "output", REQUEST, OWN_TRAFFIC_DROPPED, "requests of this host into the meshes"),
+    ANSWERS_TO_HOST,
+    Flow("answers_out", "output", REPLY, OWN_TRAFFIC_DROPPED, "answers of this host to members"),
+    Flow("requests_in", "input", REQUEST, INBOUND_DROPPED, "requests of members to this host"),
 )
 
 
@@ -63,11 +77,19 @@ def counting_chains(hook: str) -> Chains:
     `accept` ends only that chain."""
     counted = [(flow, family) for family in (6, 4) for flow in _FLOWS if flow.hook == hook]
     for point, priority in POINTS.items():
-        rules = (
+        by_subnet = (_subnet_rule(flow, point) for flow in _BY_SUBNET if flow.hook == hook)
+        totals = (
             f"{only_ipv(family)} {flow.selector} counter name {flow.counter(family, point)} accept"
             for flow, family in counted
         )
-        yield f"count_{hook}_{point}", f"filter hook {hook} priority {priority}", [*_NOT_COUNTED[hook], *rules]
+        rules = [*_NOT_COUNTED[hook], *by_subnet, *totals]
+        yield f"count_{hook}_{point}", f"filter hook {hook} priority {priority}", rules
+
+
+def _subnet_rule(flow: Flow, point: str) -> str:
+    """The lookup itself counts. It takes the source from conntrack, because NAT can change the packet's between two
+    points. A router's ICMP error is no answer from the subnet, and is not `established`."""
+    return f"{flow.selector} ct state established ct reply saddr @{flow.subnet_set(point)}"
 
 
 def was_dropped(counts: Mapping[str, int]) -> bool:
@@ -87,11 +109,20 @@ class Drops(Struct, frozen=True):
         return now >= self.last_at + EXPIRY_SECONDS
 
 
+def next_drops(drops: Drops | None, counts: Mapping[str, int], now: float) -> Drops | None:
+    """The drops since a packet has last passed, after further packets. `counts` are by point."""
+    if counts["passed"]:
+        return None
+    if was_dropped(counts):
+        return Drops(first_at=drops.first_at if drops else now, last_at=now)
+    return None if drops and drops.has_expired(now) else drops
+
+
 class DropMonitor:
     """Reports a flow whose packets keep being dropped while none of them passes."""
 
     def __init__(self) -> None:
-        self._drops: dict[tuple[_Flow, int], Drops] = {}
+        self._drops: dict[tuple[Flow, int], Drops] = {}
         """By flow and family, the drops since a packet has last passed."""
 
     def record(self, increments: Counter[str], now: float) -> None:
@@ -100,21 +131,31 @@ class DropMonitor:
             return
         for flow, family in product(_FLOWS, (4, 6)):
             counts = {point: increments[flow.counter(family, point)] for point in POINTS}
-            drops = self._drops.get((flow, family))
-            if counts["passed"]:
-                self._drops.pop((flow, family), None)
-            elif was_dropped(counts):
-                self._drops[flow, family] = Drops(first_at=drops.first_at if drops else now, last_at=now)
-            elif drops and drops.has_expired(now):
-                del self._drops[flow, family]
+            if drops := next_drops(self._drops.pop((flow, family), None), counts, now):
+                self._drops[flow, family] = drops
 
-    def problems(self, list_suspects: ListSuspectChains, now: float) -> Iterator[Problem]:
+    def problems(
+        self, list_suspects: ListSuspectChains, dropped_subnets: Mapping[Flow, Sequence[Network]], now: float
+    ) -> Iterator[Problem]:
         persistent = [key for key, drops in self._drops.items() if drops.is_persistent(now)]
         for flow in _FLOWS:
             families = [family for family in (4, 6) if (flow, family) in persistent]
-            if families:
-                versions = " and ".join(f"IPv{family}" for family in families)
-                message = f"another firewall drops the {versions} {flow.description}"
-                commands = ", ".join(f"`{each}`" for each in list_suspects(flow.hook, families))
+            subnets = dropped_subnets.get(flow, ())
+            if families or subnets:
+                message = f"another firewall drops the {_describe(flow, families, subnets)}"
+                affected = sorted({*families, *(each.version for each in subnets)})
+                commands = ", ".join(f"`{each}`" for each in list_suspects(flow.hook, affected))
                 remedy = "suspects" if commands else DEFAULT_REMEDY
                 yield flow.kind.problem(message, remedy, commands=commands, hook=flow.hook)
+
+
+def _describe(flow: Flow, families: Sequence[int], subnets: Sequence[Network]) -> str:
+    """The dropped traffic: all of the flow in these `families`, and that from these `subnets`."""
+    names = ", ".join(map(str, subnets[:_MAX_NAMED_SUBNETS]))
+    if len(subnets) > _MAX_NAMED_SUBNETS:
+        names += f" and {len(subnets) - _MAX_NAMED_SUBNETS} more"
+    if not families:
+        return _BY_SUBNET[flow].format(subnets=names)
+    versions = " and ".join(f"IPv{family}" for family in families)
+    whole = f"{versions} {flow.description}"
+    return f"{whole}; this affects {names}" if subnets else whole

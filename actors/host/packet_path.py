@@ -44,6 +44,7 @@ from itertools import permutations
 from actors.host import blocked_services, dropped_packets, lan_monitor, uplink_monitor
 from actors.host.confinement import confining_chains
 from actors.host.devices import masquerade_devices, may_use_other_mesh_exit, skip_device_nat
+from actors.host.dropped_subnets import counting_sets
 from actors.host.forwarding import ForwardingPlan, forwards
 from actors.host.layout import Layout
 from actors.host.loops import loop_chains
@@ -111,7 +112,7 @@ def packet_path(layout: Layout) -> str:
         "containers": {4: containers, 6: containers},
         "lans": {4: lans, 6: lans},
     }
-    table = DualStackTable(layout.networks(), interfaces)
+    table = DualStackTable(layout.networks(), interfaces, counting_sets(layout))
     steps = (
         _guard_addresses, _remember_requests, mapped_subnet_chains, service_address_chains, _redirect_queries,
         _redirect_to_exit_dns, _redirect_containers, _mark_arriving, _mark_own, _filter_for_exit, _filter,

@@ -60,7 +60,7 @@ FAULTS = {
         "laptop", _chain("output", 'oifname != { "lo", "eth0" } reject'), "firewall drops .* requests of this host",
         "inet other wall", _NO_CHAIN),
     "a firewall drops answers from private addresses": Fault(
-        "laptop", "iptables -A INPUT -s 192.168.0.0/16 -j DROP", "firewall drops the IPv4 answers",
+        "laptop", "iptables -A INPUT -s 192.168.0.0/16 -j DROP", f"firewall drops .*answers.* {OFFICE[0]}",
         "iptables -S INPUT", "iptables -F"),
     "a firewall lets no member in": Fault(
         "far", _chain("input", 'iifname "smeg-*" ct direction original drop'), "firewall drops .* requests of members",

@@ -1,10 +1,11 @@
-"""Plans for a host are applied to a real kernel. `keeper_checks.py` and `routing_checks.py` have the checks."""
+"""Plans for a host are applied to a real kernel. The checks are in the files that this one imports."""
 
 import sys
 
 import pytest
 
 from scenarios.real.hosts import HOME, World
+from tests.edges.drop_checks import DROP_CHECKS
 from tests.edges.keeper_checks import (
     CHECKS,
     the_rules_of_devices_outlast_the_kill_switch_but_not_their_routes,
@@ -14,7 +15,7 @@ from tests.edges.nft_runs import PATIENT, TOP
 from tests.edges.routing_checks import ROUTING_CHECKS
 from tests.helpers.left_out import need
 
-ALL_CHECKS = (*CHECKS, *ROUTING_CHECKS)
+ALL_CHECKS = (*CHECKS, *ROUTING_CHECKS, *DROP_CHECKS)
 QUICK = (
     whatever_another_program_removes_comes_back,
     the_rules_of_devices_outlast_the_kill_switch_but_not_their_routes,

@@ -34,7 +34,7 @@ def test_packets_that_vanish_between_the_counters(flow, code, intervals, is_prob
     for packets in intervals:
         now += 10
         watch.record(Counter(f"{flow}_{point}" for reached in packets for point in POINTS[:reached]), now)
-    assert [each.code for each in watch.problems(lambda *_: (), now)] == [code] * is_problem
+    assert [each.code for each in watch.problems(lambda *_: (), {}, now)] == [code] * is_problem
 
 
 @pytest.mark.parametrize(

@@ -5,17 +5,20 @@ is one netlink request, and an unchanged response is not decoded.
 """
 
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing
 
 from actors.host.blocked_services import BlockedServices
 from actors.host.dropped_packets import DropMonitor
+from actors.host.dropped_subnets import SubnetDropMonitor
 from actors.host.outcome import Outcome
 from actors.host.uplink_monitor import UplinkMonitor
 from smeg.edges.firewalls.firewall_chains import listings_of_dropping_chains
+from smeg.edges.netlink.nftables_objects import set_counters
 from smeg.edges.netlink.requests import DUMP, HEADER_BYTES, NETLINK_NETFILTER, Netlink, attributes, text_attribute
 from smeg.edges.wireguard.errors import translate_errors
 from smeg.errors import LocalError, Problem
+from smeg.model.host_setup.kernel_routing import Address
 from smeg.model.host_setup.nft_text import TABLE
 from smeg.problems.exits import EXIT_NO_INTERNET
 from smeg.util.schedule import Schedule
@@ -38,6 +41,7 @@ class CounterCheck:
         self.uplink = UplinkMonitor()
         self.services = BlockedServices()
         self._drops = DropMonitor()
+        self._subnet_drops = SubnetDropMonitor(_read_set_counters)
         self._raw_counters: list[bytes] | None = None
         self._counts: Counter[str] = Counter()
         self._is_monitoring = True
@@ -56,11 +60,13 @@ class CounterCheck:
             self.uplink = UplinkMonitor()
             self.problems = [each for each in self.problems if each != _NO_INTERNET_PROBLEM]
         self.services.served = [service.address for service, _ in outcome.layout.service_addresses()]
+        self._subnet_drops.set_layout(outcome.layout)
         # `blocked_openings` are accept rules that a foreign firewall lacks. They are already reported, with a fix.
         has_known_problem = outcome.applied.table_error or outcome.applied.blocked_openings
         self._is_monitoring = bool(outcome.layout.meshes) and not has_known_problem
         if not self._is_monitoring:
             self.problems, self._drops, self.uplink = [], DropMonitor(), UplinkMonitor()
+            self._subnet_drops.reset()
         if not self._needs_counters:
             self._raw_counters = None
             self._next_poll_at = 0.0
@@ -68,6 +74,7 @@ class CounterCheck:
     def reset(self) -> None:
         """Discard the evidence so far, as after a suspend or a change of network."""
         self.uplink.reset()
+        self._subnet_drops.reset()
         self.problems, self._drops, self._raw_counters = [], DropMonitor(), None
 
     def act(self, schedule: Schedule) -> None:
@@ -76,6 +83,8 @@ class CounterCheck:
         now = schedule.now
         try:
             increments = self._poll_counters()
+            if self._is_monitoring:
+                self._subnet_drops.record(increments, now)
         except LocalError as error:
             self.problems = [error.problem]
         else:
@@ -83,7 +92,7 @@ class CounterCheck:
             if self._is_monitoring:
                 self._drops.record(increments, now)
                 self.uplink.record(increments, now)
-            self.problems = list(self._drops.problems(self._listing_commands, now))
+            self.problems = list(self._drops.problems(self._listing_commands, self._subnet_drops.dropped(now), now))
             self.problems += [_NO_INTERNET_PROBLEM] if self.uplink.is_down else []
             if increments:
                 self._fast_polls_until = now + IDLE_POLL_SECONDS
@@ -112,6 +121,12 @@ def _list_counters() -> list[bytes]:
     with translate_errors("read the nftables counters", "the kernel"), closing(Netlink(NETLINK_NETFILTER)) as kernel:
         messages = kernel.request(_NFT_MSG_GETOBJ, DUMP, _FAMILY_INET + text_attribute(_NFTA_OBJ_TABLE, TABLE))
     return [bytes(message[HEADER_BYTES + len(_FAMILY_INET) :]) for message in messages]
+
+
+def _read_set_counters(name: str) -> Mapping[Address, int]:
+    """Raises `LocalError`."""
+    with translate_errors("read the nftables counters", "the kernel"):
+        return set_counters(name)
 
 
 def _name_and_packets(counter: bytes) -> tuple[str, int]:

@@ -9,11 +9,11 @@ import os
 import socket
 import struct
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager, suppress
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from contextlib import contextmanager
+from ipaddress import IPv4Address, IPv6Address
 
 from actors.host.lan_monitor import FORWARDED_SETS, Neighbour
-from smeg.edges.netlink.requests import DUMP, HEADER_BYTES, NETLINK_NETFILTER, Netlink, attributes, text_attribute
+from smeg.edges.netlink.nftables_objects import set_addresses
 from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.system.sockets import (
     JUMP_IF_EQUAL,
@@ -25,7 +25,6 @@ from smeg.edges.system.sockets import (
     underlay_socket,
 )
 from smeg.model.host_setup.kernel_routing import Address, Packet
-from smeg.model.host_setup.nft_text import TABLE
 from smeg.model.tunnels.interface import DIRECT_MARK
 
 _MAX_ANSWERS = 1024
@@ -61,14 +60,6 @@ _SIOCGIFFLAGS = 0x8913
 _SIOCGIFHWADDR = 0x8927
 _IFF_NOARP = 0x80
 
-# From linux/netfilter/nf_tables.h.
-_FAMILY_INET = bytes([1, 0, 0, 0])
-_NFT_MSG_GETSETELEM = 10 << 8 | 13
-_NFTA_SET_ELEM_LIST_TABLE = 1
-_NFTA_SET_ELEM_LIST_SET = 2
-_NFTA_SET_ELEM_LIST_ELEMENTS = 3
-_NFTA_SET_ELEM_KEY = _NFTA_DATA_VALUE = 1
-
 
 class NeighbourProbes:
     """`report` is called once with each distinct error. The owner must call `close`."""
@@ -81,7 +72,7 @@ class NeighbourProbes:
 
     def forwarded(self, family: int) -> list[Address]:
         with self._reporting("read the forwarded destinations from nftables"):
-            return sorted(_set_elements(FORWARDED_SETS[family]), key=int)
+            return sorted(set_addresses(FORWARDED_SETS[family]), key=int)
         return []  # type: ignore[unreachable]  # `_reporting` swallows errors.
 
     def next_hop(self, address: Address) -> Neighbour | None:
@@ -192,18 +183,3 @@ def _link_address(interface: str) -> bytes | None:
         kind, address = struct.unpack_from("=16xH6s", fcntl.ioctl(sock, _SIOCGIFHWADDR, request))
     uses_arp = kind == _ARPHRD_ETHER and not flags & _IFF_NOARP
     return bytes(address) if uses_arp else None
-
-
-def _set_elements(name: str) -> Iterator[Address]:
-    """The addresses in a set of the packet path. There are none while that table is not loaded."""
-    query = text_attribute(_NFTA_SET_ELEM_LIST_TABLE, TABLE) + text_attribute(_NFTA_SET_ELEM_LIST_SET, name)
-    messages = []
-    with suppress(FileNotFoundError), closing(Netlink(NETLINK_NETFILTER)) as kernel:
-        messages = kernel.request(_NFT_MSG_GETSETELEM, DUMP, _FAMILY_INET + query)
-
-    for message in messages:
-        fields = dict(attributes(message[HEADER_BYTES + len(_FAMILY_INET) :]))
-        for _, element in attributes(fields.get(_NFTA_SET_ELEM_LIST_ELEMENTS, memoryview(b""))):
-            key = dict(attributes(element))[_NFTA_SET_ELEM_KEY]
-            packed = dict(attributes(key))[_NFTA_DATA_VALUE]
-            yield ip_address(bytes(packed))

@@ -1,7 +1,9 @@
-"""Asks the kernel which nftables tables and chains exist, without running `nft`."""
+"""Asks the kernel which nftables tables, chains and set elements exist, without running `nft`."""
 
 import errno
+from collections.abc import Iterator
 from contextlib import closing
+from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from smeg.edges.netlink.requests import DUMP, GET, HEADER_BYTES, NETLINK_NETFILTER, Netlink, attributes, text_attribute
 from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN, LEGACY_EXIT_TABLE, LEGACY_KILL_SWITCH_CHAIN, TABLE
@@ -9,9 +11,17 @@ from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN, LEGACY_EXIT_TABLE,
 # From linux/netfilter.h and linux/netfilter/nf_tables.h.
 _NFT_MSG_GETTABLE = 10 << 8 | 1
 _NFT_MSG_GETCHAIN = 10 << 8 | 4
+_NFT_MSG_GETSETELEM = 10 << 8 | 13
 _FAMILIES = {"inet": 1, "ip": 2, "arp": 3, "netdev": 5, "bridge": 7, "ip6": 10}
 _NFTA_TABLE_NAME = 1
 _NFTA_CHAIN_NAME = 3
+_NFTA_SET_ELEM_LIST_TABLE = 1
+_NFTA_SET_ELEM_LIST_SET = 2
+_NFTA_SET_ELEM_LIST_ELEMENTS = 3
+_NFTA_SET_ELEM_KEY = _NFTA_DATA_VALUE = 1
+_NFTA_SET_ELEM_EXPR = 7
+_NFTA_EXPR_DATA = 2
+_NFTA_COUNTER_PACKETS = 2
 
 
 def has_table(family: str, name: str) -> bool:
@@ -41,6 +51,38 @@ def table_names(family: str) -> list[str]:
     """Raises `OSError`."""
     tables = (dict(attributes(each)) for each in _request(_NFT_MSG_GETTABLE, DUMP, family))
     return [bytes(each[_NFTA_TABLE_NAME]).rstrip(b"\0").decode(errors="replace") for each in tables]
+
+
+def set_addresses(name: str) -> list[IPv4Address | IPv6Address]:
+    """The addresses in a set of the main table. There are none while that is not loaded. Raises `OSError`."""
+    return [_address_of(element) for element in _set_elements(name)]
+
+
+def set_counters(name: str) -> dict[IPv4Address | IPv6Address, int]:
+    """The packets that the intervals in a set of the main table have counted, by their first address. Those without
+    any are left out, and so are the elements that only mark an interval's end. Raises `OSError`."""
+    counters = {}
+    for element in _set_elements(name):
+        if packets := int.from_bytes(_nested(element, _NFTA_SET_ELEM_EXPR, _NFTA_EXPR_DATA, _NFTA_COUNTER_PACKETS)):
+            counters[_address_of(element)] = packets
+    return counters
+
+
+def _set_elements(name: str) -> Iterator[memoryview]:
+    names = text_attribute(_NFTA_SET_ELEM_LIST_TABLE, TABLE) + text_attribute(_NFTA_SET_ELEM_LIST_SET, name)
+    for message in _request(_NFT_MSG_GETSETELEM, DUMP, "inet", names):
+        yield from (element for _, element in attributes(_nested(message, _NFTA_SET_ELEM_LIST_ELEMENTS)))
+
+
+def _address_of(element: memoryview) -> IPv4Address | IPv6Address:
+    return ip_address(bytes(_nested(element, _NFTA_SET_ELEM_KEY, _NFTA_DATA_VALUE)))
+
+
+def _nested(data: memoryview, *path: int) -> memoryview:
+    """The value of a nested attribute; empty if it is missing."""
+    for kind in path:
+        data = dict(attributes(data)).get(kind, memoryview(b""))
+    return data
 
 
 def _object_exists(request: int, family: str, names: bytes) -> bool:

@@ -106,11 +106,16 @@ class DualStackTable:
 
     A template names a set of `networks` as in `daddr @near`, or of `interfaces` as in `iifname @inside`, and expands to
     one rule for each IP version, or for one version if it begins with `only_ipv(version)`. Empty chains, and rules that
-    match on an empty set, are omitted. Counters and dynamic sets (`update @answered4`) are declared implicitly."""
+    match on an empty set, are omitted. Counters and dynamic sets (`update @answered4`) are declared implicitly.
+    The sets in `counting` have disjoint address ranges, each with a counter of the lookups that have found it."""
 
     def __init__(
-        self, networks: Mapping[str, Collection[Network]], interfaces: Mapping[str, Mapping[int, Collection[str]]]
+        self,
+        networks: Mapping[str, Collection[Network]],
+        interfaces: Mapping[str, Mapping[int, Collection[str]]],
+        counting: Mapping[str, Mapping[int, list[str]]],
     ) -> None:
+        self._counting = counting
         self._networks = networks
         self._interfaces = interfaces
         self._sets: dict[str, str] = {}
@@ -156,11 +161,15 @@ class DualStackTable:
 
     def _declare_set(self, name: str, family: int) -> None:
         kind = "ifname" if name in self._interfaces else f"ipv{family}_addr; flags interval"
+        if name in self._counting:
+            kind += "; counter"
         elements = ", ".join(self._elements(name, family))
         listed = f" elements = {{ {elements} }};" if elements else ""
         self._sets[f"{name}{family}"] = f"  set {name}{family} {{ type {kind};{listed} }}\n"
 
     def _elements(self, name: str, family: int) -> list[str]:
+        if name in self._counting:
+            return self._counting[name][family]
         if name in self._interfaces:
             return [f'"{each}"' for each in sorted(self._interfaces[name][family])]
         if (name, family) not in self._rendered:
