@@ -24,7 +24,7 @@ _RECURSION_AVAILABLE = 0x80
 """A bit in the fourth byte of a DNS message."""
 
 # dnspython loads a type when it first meets it. A record of class ANY would make it opaque for the whole process.
-dns.rdata.load_all_types()
+dns.rdata.load_all_types()  # type: ignore[no-untyped-call]
 
 
 def query_flags(raw: bytes) -> dns.flags.Flag | None:
