@@ -168,18 +168,17 @@ def _add_documentation(folder: Path, share: Path, kind: Kind) -> None:
 def _add_units(units: Path) -> None:
     for path, file in DROP_INS[NAME].items():
         drop_in = units.parent / path
-        drop_in.parent.mkdir(parents=True)
-        shutil.copy(_UNITS / file, drop_in)
+        _copy_for_package(_UNITS / file, drop_in, 0o644)
     for unit in _UNITS.glob("*.service"):
-        _copy_for_package(unit, units, 0o644)
+        _copy_for_package(unit, units / unit.name, 0o644)
     for generator in _UNITS.glob("*-generator"):
-        _copy_for_package(generator, units.with_name("system-generators"), 0o755)
+        _copy_for_package(generator, units.with_name("system-generators") / generator.name, 0o755)
 
 
-def _copy_for_package(file: Path, folder: Path, mode: int) -> None:
-    folder.mkdir(exist_ok=True)
-    (folder / file.name).write_text(file.read_text().replace("/opt/smegmesh/bin/", "/usr/bin/"))
-    (folder / file.name).chmod(mode)
+def _copy_for_package(file: Path, target: Path, mode: int) -> None:
+    target.parent.mkdir(parents=True, exist_ok=True)
+    target.write_text(file.read_text().replace("/opt/smegmesh/bin/", "/usr/bin/"))
+    target.chmod(mode)
 
 
 if __name__ == "__main__":
