@@ -232,6 +232,16 @@ def _settings(folder: Path) -> SysctlManager:
     return SysctlManager(folder, lambda *_: None)
 
 
+def forwarding_that_the_owner_turns_on_during_a_check_stays_on(folder: Path) -> None:
+    sh(NETWORKS)
+    settings = _settings(folder)
+    settings.ensure({"ipv4/conf/wan/forwarding": "1"}, permanent=())
+    settings.update_baseline(["wan"])
+    sh("sysctl -qw net.ipv4.ip_forward=1")
+    assert settings.restore_all_except(()) is None
+    assert sh("sysctl -n net.ipv4.conf.wan.forwarding").strip() == "1"
+
+
 def without_a_daemon_the_exit_is_left_and_the_share_stays_guarded(folder: Path) -> None:
     sh(NETWORKS)
     with closing(Keeper(folder)) as keeper:
@@ -337,6 +347,7 @@ def the_file_of_former_settings_leads_to_no_other_file(folder: Path) -> None:
 
 
 CHECKS = (
+    forwarding_that_the_owner_turns_on_during_a_check_stays_on,
     lost_sysctls_are_reported_only_if_a_daemon_has_run_since_the_boot,
     a_saved_kill_switch_that_includes_files_is_refused,
     a_lost_kill_switch_is_rebuilt_only_if_it_was_on,

@@ -83,9 +83,6 @@ class SysctlManager:
     def update_baseline(self, interfaces: Iterable[str]) -> Sysctls:
         """Note any changes by the host's owner, and return the values that the sysctls would have without smegmesh."""
         present = self.read(interfaces)
-        if present.get(GLOBAL_FORWARDING[4]) == _ON:
-            # The owner has turned on IPv4 forwarding for all interfaces since.
-            self._forget(name for name in self._originals if name.startswith("ipv4/") and name.endswith("/forwarding"))
         self._adopt_owners_forwarding()
         return present | {name: value for name, value in self._originals.items() if name in present}
 
@@ -95,6 +92,8 @@ class SysctlManager:
         try:
             for name in [each for each in reversed(self._originals) if each not in wanted]:
                 self._write(name, self._originals[name], is_repair=False)
+                if _is_ipv4_forwarding(name) and _forwards_all_ipv4():  # The owner has just turned it on.
+                    self._write(name, _ON, is_repair=False)
                 self._forget([name])
             self._save()
         except LocalError as error:
@@ -124,8 +123,10 @@ class SysctlManager:
         return problems[0] if problems else None
 
     def _adopt_owners_forwarding(self) -> None:
-        """If the owner has enabled global IPv6 forwarding since it was borrowed, never restore it. Nor restore
+        """If the owner has enabled global forwarding since, never turn it off again. For IPv6, nor restore
         `accept_ra`, whose former value would cost the host its default route."""
+        if _forwards_all_ipv4():
+            self._forget(filter(_is_ipv4_forwarding, self._originals))
         if self._has_borrowed and read_kernel_file(_NET / _IPV6_FORWARDING) == _ON:
             self._forget(name for name in self._originals if name == _IPV6_FORWARDING or name.endswith("/accept_ra"))
 
@@ -163,6 +164,14 @@ class SysctlManager:
     def _save(self) -> None:
         persistent = {name: value for name, value in self._originals.items() if f"/{MESH_PREFIX}" not in name}
         self._store.save(_State(persistent, self._has_borrowed))
+
+
+def _is_ipv4_forwarding(name: str) -> bool:
+    return name.startswith("ipv4/") and name.endswith("/forwarding")
+
+
+def _forwards_all_ipv4() -> bool:
+    return read_kernel_file(_NET / GLOBAL_FORWARDING[4]) == _ON
 
 
 class _State(NamedTuple):
