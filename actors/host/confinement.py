@@ -69,4 +69,5 @@ def confining_chains() -> Chains:
 
     answer = f"{to_device} {transport} th sport {DNS_LISTENER_PORT} {REPLY} ct status dnat"
     yield "confined_output", "filter hook output priority filter - 30", [f"{answer} accept", f"{to_device} drop"]
-    yield "confined_forward", "filter hook forward priority filter - 30", [f"{from_device} drop", f"{to_device} drop"]
+    forwarded = [f"{from_device} iifname {MESHES} drop", f"{to_device} oifname {MESHES} drop"]
+    yield "confined_forward", "filter hook forward priority filter - 30", forwarded

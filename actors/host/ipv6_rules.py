@@ -15,8 +15,7 @@ expected, and stays until the kernel's table is empty.
 | 21251 | of this host, with an exception | go to the end | They bypass the exit node (split tunnelling). |
 | 21252 | unmarked | `UNMARKED_TABLE` | It has the default routes, and other members' subnets. |
 
-WireGuard's own packets are marked, so a tunnel never carries itself. These rules have a known limit: Linux 7.3 was seen
-to ignore "no default route" in the lookups of a strict `rp_filter`, which can then drop replies from an exit node.
+WireGuard's own packets are marked, so a tunnel never carries itself.
 """
 
 from collections.abc import Collection, Iterable, Iterator

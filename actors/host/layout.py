@@ -19,11 +19,13 @@ from smeg.model.host_setup.host_plan import (
 from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
-from smeg.model.routes.shares import Share, mapped_subnet_of
+from smeg.model.routes.shares import MIN_PREFIX_LENGTH, Share, mapped_subnet_of
 from smeg.model.settings.service_addresses import ServiceAddress
-from smeg.util.prefixes import not_within
+from smeg.util.prefixes import intersection, not_within
 
 GLOBAL_FORWARDING = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding"}
+LONGEST_IGNORED = {4: MIN_PREFIX_LENGTH - 1, 6: 0}
+"""By family, the prefix length up to which the host's own routes yield to a shared subnet."""
 
 
 class Layout(Struct, frozen=True, dict=True):
@@ -249,22 +251,20 @@ class Layout(Struct, frozen=True, dict=True):
         return not_within(offered, self.served)
 
     @cached_property
-    def kept_subnets(self) -> dict[Network, str]:
-        """The subnets that stay routed into a mesh without a router, each with the interface."""
-        at_site = set(filter(self._needs_own_gateway, self.offline))
+    def kept_subnets(self) -> dict[Network, MeshOnHost]:
+        """The subnets that stay routed into a mesh without a router, each with that mesh."""
         kept = {}
         for mesh in self.meshes:
             outside_meshes = not_within(mesh.offered_subnets, self.own_meshes)
-            kept.update({subnet: mesh.interface for subnet in outside_meshes if subnet not in at_site})
+            kept.update(dict.fromkeys(outside_meshes, mesh))
         return kept
 
-    def _needs_own_gateway(self, subnet: Network) -> bool:
-        """Whether this host's LAN is only a part of `subnet`. The host is then probably at that site, where its gateway
-        leads to the rest. A bridge of containers is no such evidence."""
-        lans = [link for link in self.facts.links if link.has_carrier and not link.is_for_containers]
-        if _within(subnet, _networks(lans)):
-            return False  # The connected route wins anyway, and nothing leaks at the moment when it goes.
-        return any(address.ip in subnet for link in lans for address in link.addresses)
+    @cached_property
+    def own_routes(self) -> list[Network]:
+        """The parts of the shared subnets for which the host's own routes, in any table, win."""
+        foreign = (route.prefix for route in self.facts.routes if not route.is_own and route.kind == "unicast")
+        winning = (prefix for prefix in foreign if prefix.prefixlen > LONGEST_IGNORED[prefix.version])
+        return intersection(winning, self.remote_subnets)
 
     @cached_property
     def shadowed_servers(self) -> list[Network]:
@@ -306,6 +306,7 @@ class Layout(Struct, frozen=True, dict=True):
             "offline": self.offline,
             "served": self.served,
             "local": [*directly_connected, *self.shadowed_servers],
+            "own_routes": self.own_routes,
             "public_links": self.public_links,
             "cgnat": [CGNAT],
             "not_internet": NOT_INTERNET,

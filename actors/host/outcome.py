@@ -33,6 +33,7 @@ class ApplyResult(Struct, frozen=True):
     those of nftables. `boot_problem` says why the kill switch could not be saved for the next boot."""
 
     table_error: NftError | None = None
+    bridge_table_error: NftError | None = None
     kill_switch_remains: bool = False
     """Whether the kill switch is still in the kernel although it is no longer wanted."""
     owned_table_error: str = ""
@@ -123,6 +124,10 @@ class Outcome(Struct, frozen=True, dict=True):
         needs_nat = layout.is_exit or layout.own_subnets or layout.device_networks or any(layout.service_addresses())
         if error and needs_nat:
             yield _nat_problem(error)
+
+        if (why_not := self.applied.bridge_table_error) and not error:
+            message = f"this host may redirect the DNS queries of its bridged VMs: {why_not}"
+            yield kinds.BRIDGE_TABLE_MISSING.problem(message, nft_remedy(why_not))
 
         if why := self.applied.owned_table_error:
             message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {why}"

@@ -11,11 +11,14 @@
 | 7. translate | `_translate_sources` | the same |
 | 8. kill switch | `_kill_switch`: nothing bypasses the exit node. | the same, and `loops.py` against tunnel loops |
 
+Frames that a bridge only switches skip all steps (`bridged_frames.py`).
+
 | Set (`layout.py`), by its name in `nft list` | Contents |
 |---|---|
 | `@own`; `@meshes`; `@local` | this host's mesh addresses; the meshes' networks; its directly connected networks |
 | `@near`; `@private` | local destinations, which bypass the exit node; local sources, which use it |
 | `@shared`; `@offered` | other members' subnets; the subnets for which this host is the subnet router |
+| `@own_routes` | the host's own routes that win over a shared subnet |
 | `@offline`; `@served` | the subnets and bridged meshes without a router; the prefixes that have one |
 | `@invited`; `@translated` | those of `@offered` that may initiate connections; those reached with source NAT |
 | `@opened`; `@inside` | interfaces on which only smegmesh enabled forwarding; LANs whose gateway is this host |
@@ -34,6 +37,7 @@
 | exit | It uses the exit node. | It runs through a mesh. |
 | direct | It takes the host's own routes: WireGuard, gossip, replies to the outside. | Its replies do. |
 | shared | It may take the routes to shared subnets. | |
+| return | It came from a shared IPv6 subnet or an exit node. | |
 | stale | | It began directly, and now would have to use the exit node. Its next packet resets it. |
 | excepted | | It is direct only while an exception covers it, and then becomes stale. Each user has their own. |
 """
@@ -42,6 +46,7 @@ from collections.abc import Iterator
 from itertools import permutations
 
 from actors.host import blocked_services, dropped_packets, lan_monitor, uplink_monitor
+from actors.host.bridged_frames import DIVERTED_CHAIN, SWITCHED, bridge_chains
 from actors.host.confinement import confining_chains
 from actors.host.devices import masquerade_devices, may_use_other_mesh_exit, skip_device_nat
 from actors.host.dropped_subnets import counting_sets
@@ -62,13 +67,15 @@ from smeg.model.host_setup.nft_text import (
     NO_HOOK,
     REPLY,
     REQUEST,
+    TAGGED,
+    UNTAGGED,
     Chains,
     DualStackTable,
     only_ipv,
 )
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
-from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
+from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, RETURN_MARK, SHARED_MARK
 
 EXIT_CHAINS = (
     "exit_requests", "exit_arriving_queries", "exit_own_queries", "exit_arriving", "exit_own", "exit_serving",
@@ -117,16 +124,21 @@ def packet_path(layout: Layout) -> str:
         _guard_addresses, _remember_requests, mapped_subnet_chains, service_address_chains, _redirect_queries,
         _redirect_to_exit_dns, _redirect_containers, _mark_arriving, _mark_own, _filter_for_exit, _filter,
         rejecting_chains, _reset_captured, _translate_sources, _kill_switch, loop_chains, _count_traffic,
-        lambda _: confining_chains(),
+        lambda _: confining_chains(), bridge_chains,
     )  # fmt: skip
     for step in steps:
         for name, hook, rules in step(layout):
             assert name.startswith("exit_") == (name in EXIT_CHAINS), f"EXIT_CHAINS is wrong about {name}"
-            if name not in EXIT_CHAINS or layout.ipv4_uses_exit:
-                table.add_chain(name, hook, rules)
-            elif layout.exit_families and any(rules):  # Only IPv6 uses an exit node, so IPv4 skips the chain.
-                table.add_chain(name, hook, [f"{only_ipv(4)} accept", *rules])
+            if name not in EXIT_CHAINS or layout.exit_families:
+                table.add_chain(name, hook, rules, _exempt_from(name, hook, layout))
     return table.text()
+
+
+def _exempt_from(name: str, hook: str, layout: Layout) -> Iterator[str]:
+    if name in EXIT_CHAINS and not layout.ipv4_uses_exit:
+        yield only_ipv(4)
+    if layout.facts.filters_bridges and "hook prerouting" in hook and name != DIVERTED_CHAIN:
+        yield TAGGED
 
 
 def _guard_addresses(layout: Layout) -> Chains:
@@ -198,6 +210,8 @@ def _redirect_queries(layout: Layout) -> Chains:
 def _redirect_to_exit_dns(layout: Layout) -> Chains:
     """Send DNS queries to `EXIT_DNS_IPS`, reserved addresses at which an exit node answers. With `has_dns_fallback`,
     they are routed to a second exit node, because the daemon of the one in use is down."""
+    if not layout.meshes:
+        return  # As at boot, when nothing tells the queries of bridged VMs from those that the host routes.
     # If the address of a local DNS server is also in a shared subnet, WireGuard would take its queries there.
     servers = ["daddr @shared daddr @local"] if layout.sends_dns_to_exit else []
     if layout.sends_dns_to_exit:
@@ -235,12 +249,18 @@ def _redirect_containers(layout: Layout) -> Chains:
 
 def _mark_arriving(layout: Layout) -> Chains:
     """Mark arriving packets. An unmarked one uses the exit node, if any, and never a route to a shared IPv4 subnet."""
+    # A reverse path filter, such as firewalld's, looks up the way back with the packet's mark. So it has to see this
+    # one, and not the later ones, which are for the way forward.
+    sources = "saddr != @meshes" if layout.exit_families else "saddr @shared"
+    returning = f"{only_ipv(6)} {sources} {_FROM_MESH} meta mark 0 meta mark set {RETURN_MARK:#x}"
+    yield "returning", "filter hook prerouting priority raw - 10", [returning]
+
     rules = [
         f"daddr @shared {_REPLY_DIRECTLY}",  # A reply leaves the way its request came.
         f"daddr @shared {REPLY} ct mark {_EXIT} meta mark set {_SHARED}",
         f"daddr @shared daddr != @local {REQUEST} meta mark set {_SHARED}",  # A local network wins over a shared one.
     ]
-    yield "arriving", "filter hook prerouting priority dstnat + 30", rules
+    yield "arriving", "filter hook prerouting priority filter + 30", rules
 
     rules = [
         _REPLY_DIRECTLY,
@@ -252,7 +272,7 @@ def _mark_arriving(layout: Layout) -> Chains:
         # The hosts behind an `@opened` interface have no direct way: `_filter` would drop their packets.
         f"daddr @excepted {_FROM_OUTSIDE} iifname != @opened {REQUEST} meta mark != {_DIRECT} {_AS_EXCEPTION}",
     ]
-    yield "exit_arriving", "filter hook prerouting priority dstnat + 20", rules
+    yield "exit_arriving", "filter hook prerouting priority filter + 20", rules
 
 
 def _mark_own(layout: Layout) -> Chains:
@@ -355,11 +375,18 @@ def _filter(layout: Layout) -> Chains:
         f"{_FROM_MESH} oifname != {MESHES} goto out_of_meshes",
         f"{_FROM_MESH} accept",
         f"{_TO_MESH} goto into_meshes",
+        f"iifname @opened {UNTAGGED} goto between_networks",
+    ]
+    yield "passing", "filter hook forward priority filter - 10", forwarded
+    # Here, a switched frame has no input interface.
+    to_bridge = f"{TAGGED} iifname @opened goto between_networks"
+    yield "passing_to_bridges", "filter hook postrouting priority raw", [to_bridge]
+    between_networks = [
         f"iifname @opened {REPLY} accept",
         "iifname @opened ct status dnat accept",
         'iifname @opened drop comment "this host is no router between its own networks"',
     ]
-    yield "passing", "filter hook forward priority filter - 10", forwarded
+    yield "between_networks", NO_HOOK, between_networks
 
     out_of_meshes = [
         f"{REPLY} accept",
@@ -378,6 +405,7 @@ def _filter(layout: Layout) -> Chains:
         f"{REPLY} accept",
         "saddr @invited accept",
         f"saddr @offered meta mark {_EXIT} accept",  # Even a one-way subnet may use the exit node.
+        *(f"saddr @offered {each} accept" for each in FROM_CONTAINERS),  # As before their network was shared.
         f'saddr @offered {REQUEST} reject comment "shared one way"',
         "iifname @opened saddr != @offered drop",  # Other neighbours may not use this host as a way into the mesh.
         "saddr @offered accept",  # Replies that conntrack does not know as such.
@@ -480,6 +508,9 @@ def _kill_switch(layout: Layout) -> Chains:
             f"{_TO_MESH} accept",
             'oifname "lo" accept',
             f"meta mark {_DIRECT} accept",
+            # A bridge also switches a packet that the host's NAT has sent to a gateway on the same bridge.
+            f"{SWITCHED} {REQUEST} ct status dnat daddr != @near counter drop",
+            f"{SWITCHED} meta mark != {_EXIT} accept",
             f"daddr != @direct_dns {_QUERY} counter drop" if layout.sends_dns_to_exit else "",
             f"daddr @near meta mark != {_EXIT} accept",
             'counter drop comment "would leave beside the exit"',

@@ -6,6 +6,7 @@
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from ipaddress import IPv4Network, IPv6Network
 
+from actors.host.bridged_frames import bridge_table
 from actors.host.forwarding import ForwardingPlan
 from actors.host.layout import Layout
 from actors.host.offline_subnets import floating_routes
@@ -28,6 +29,7 @@ from smeg.model.host_setup.kernel_routing import (
     Network,
 )
 from smeg.model.routes.problems import ipv4_clash
+from smeg.util.prefixes import not_within
 from smeg.util.replacing import replace
 
 _EVERYTHING: dict[int, Network] = {4: IPv4Network("0.0.0.0/0"), 6: IPv6Network("::/0")}
@@ -77,6 +79,7 @@ def plan_host(
     return layout, HostPlan(
         has_kill_switch=has_kill_switch,
         packet_path=Filter(packet_path(layout), has_owned_copy=needs_owned_copy) if needs_table else None,
+        bridge_table=bridge_table(facts) if needs_table else None,
         at_boot=_boot_table(layout),
         addresses={mesh.interface: mesh.address.ip for mesh in usable if mesh.address is not None},
         routes=frozenset([*_ipv4_routes(layout), *floating_routes(layout), *_kill_switch_routes(layout)]),
@@ -94,7 +97,7 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
     problems by interface. A wider route is no clash (longest prefix match). A mesh with an exit node has priority."""
     addresses = (IPv4Network(each.ip) for link in facts.links for each in link.addresses if each.version == 4)
     taken = [*facts.ipv4_routes, *addresses]
-    result = []
+    result: list[MeshOnHost] = []
     clashes = {}
     for mesh in sorted(meshes, key=lambda mesh: (not mesh.has_ipv4_exit, mesh.id)):
         if mesh.address is None:
@@ -105,7 +108,10 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
         if _contains_any(network, taken):
             shadowed = [each for each in taken if each.prefixlen >= network.prefixlen]
             clashes[mesh.interface] = ipv4_clash(network, shadowed)
-            result.append(_without_ipv4(mesh))
+            # The rest of its network must not leave in clear either, unless another mesh has the same one.
+            of_other_meshes = [each.address.network for each in result if each.address is not None]
+            kept = not_within([network, *mesh.offered_subnets], of_other_meshes)
+            result.append(_without_ipv4(replace(mesh, offered_subnets=tuple(kept))))
             continue
 
         if mesh.device_network is not None and _contains_any(mesh.device_network, taken):
@@ -117,8 +123,9 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
 
 
 def _without_ipv4(mesh: MeshOnHost) -> MeshOnHost:
+    """Its IPv4 subnets keep their floating routes, like those without a router."""
     ipv6 = tuple(each for each in mesh.remote_subnets if each.version == 6)
-    mesh = replace(mesh, offered_subnets=tuple(each for each in mesh.offered_subnets if each.version == 6))
+    mesh = replace(mesh, served=tuple(each for each in mesh.served if each.version == 6))
     return replace(mesh, address=None, has_ipv4_exit=False, remote_subnets=ipv6, local_subnets=(), device_network=None)
 
 

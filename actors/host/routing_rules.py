@@ -24,7 +24,7 @@ from ipaddress import IPv4Network
 from itertools import product
 
 from actors.host.ipv6_rules import GOSSIP_RULE, ipv6_rules, own_address_rules
-from actors.host.layout import Layout
+from actors.host.layout import LONGEST_IGNORED, Layout
 from smeg.model.host_setup.kernel_routing import (
     GOSSIP_DSCP,
     INTERFACE_RULES,
@@ -40,8 +40,7 @@ from smeg.model.host_setup.kernel_routing import (
     own_table,
 )
 from smeg.model.host_setup.nft_text import collapsed
-from smeg.model.routes.shares import MIN_PREFIX_LENGTH
-from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
+from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, RETURN_MARK, SHARED_MARK
 from smeg.util.replacing import replace
 
 EXIT_RULES = range(79, 90)
@@ -59,6 +58,8 @@ _AFTER_MAIN = 32770
 _ICMP = 1
 _DHCP_PORTS = {4: (68, 67), 6: (546, 547)}
 _GOSSIP_CLASS = GOSSIP_DSCP << 2  # The DSCP is the upper six bits of the traffic class.
+_WAY_BACK = RoutingRule(_NEVER_SHARED, UNMARKED_TABLE, mark=RETURN_MARK, iif="lo")
+"""For a reverse path filter, in whose lookups Linux 7.3 ignores `suppress`, and would find the default route."""
 
 
 def routing_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
@@ -99,6 +100,8 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
     if family not in layout.exit_families:
         return
     yield RoutingRule(_MARKED, UNMARKED_TABLE, mark=EXIT_MARK)
+    if family == 6:
+        yield replace(_WAY_BACK, priority=_MARKED)
 
     exempt = RoutingRule(_EXEMPT, goto=_END)
     client, server = _DHCP_PORTS[family]
@@ -188,10 +191,11 @@ def _shared_subnet_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
         rules += [replace(to_subnet, source=f"{each}/32", mark=0) for each in sources]
         # On a host without a default route, `rp_filter` needs this to find the way back.
         yield RoutingRule(_AFTER_MAIN, UNMARKED_TABLE, suppress=0, unmarked=True)
+    else:
+        yield _WAY_BACK
 
-    longest_ignored = MIN_PREFIX_LENGTH - 1 if family == 4 else 0
     for rule in rules:
-        yield replace(rule, priority=_OWN_ROUTES, table=MAIN_TABLE, suppress=longest_ignored)
+        yield replace(rule, priority=_OWN_ROUTES, table=MAIN_TABLE, suppress=LONGEST_IGNORED[family])
         yield rule
 
 

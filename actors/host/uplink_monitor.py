@@ -39,7 +39,7 @@ def counting_chains() -> Chains:
     # Without a route, no answer can come. But many exit nodes have none for IPv6, and their users fall back to IPv4.
     without_route = f"meta nfproto ipv4 {request} fib daddr . mark oif missing fib daddr type != local"
     count_unroutable = f"{without_route} jump count_known_destinations"
-    yield "count_without_route", "filter hook prerouting priority filter", [count_unroutable]
+    yield "count_without_route", "filter hook prerouting priority filter + 40", [count_unroutable]
 
     # A connection is assured after its first packets, so the packets of a download cost nothing here.
     remember_source = [f"update @answered{family} {{ {_masked('saddr', family)} }}" for family in FAMILIES]

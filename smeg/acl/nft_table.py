@@ -25,7 +25,17 @@ from smeg.acl.senders import Senders
 from smeg.acl.services import ICMP, Service
 from smeg.acl.targets import Sources, Target
 from smeg.model.host_setup.host_plan import Filter
-from smeg.model.host_setup.nft_text import FAMILIES, MESHES, MIDSTREAM, REPLY, REQUEST, base_chain, chain, collapsed
+from smeg.model.host_setup.nft_text import (
+    FAMILIES,
+    MESHES,
+    MIDSTREAM,
+    REPLY,
+    REQUEST,
+    UNTAGGED,
+    base_chain,
+    chain,
+    collapsed,
+)
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from smeg.util.prefixes import ALL_MESHES
 from smeg.util.replacing import replace
@@ -86,7 +96,7 @@ def _recover_direction(ifnames: str, subnets: Collection[Network] = ()) -> str:
         ("unseen_own", "output priority filter + 5", [unseen]),
         ("repeated_own", "output priority raw", [f"oifname {ifnames} {repeated}"]),
         ("unseen_behind", "forward priority filter + 5", [f"{each} {unseen}" for each in sources]),
-        ("repeated_behind", "prerouting priority raw", [f"{each} {repeated}" for each in sources]),
+        ("repeated_behind", "prerouting priority raw", [f"{each} {UNTAGGED} {repeated}" for each in sources]),
     ]
     ports_set = "  set unseen { type inet_service . inet_service; size 65535; flags dynamic, timeout; timeout 3m; }\n"
     return ports_set + "".join(base_chain(name, f"filter hook {hook}", rules) for name, hook, rules in chains if rules)

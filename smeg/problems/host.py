@@ -182,6 +182,12 @@ MESH_ADDRESSES_EXPOSED = nft_problem_kind(
     Scope.MACHINE,
     "The nftables table that shields the host's mesh addresses from the LAN is missing.",
 )
+BRIDGE_TABLE_MISSING = nft_problem_kind(
+    "bridged-frames-filtered",
+    Severity.NOTE,
+    Scope.MACHINE,
+    "The nftables table that exempts bridged VMs from the DNS redirects is missing.",
+)
 TABLES_NOT_OWNED = ProblemKind(
     "tables-not-held",
     Severity.NOTE,

@@ -23,6 +23,7 @@ from tests.helpers.nodes import GENEROUS, Node, all_at_once, wait_for
 pytestmark = pytest.mark.slow
 
 HOTSPOT = ("192.168.42.0/24", "fd42::/64")
+DOCKER = ("192.168.17.0/24", "fd17::/64")
 OFFICE = ("192.168.7.0/24", "fd07::/64")
 PRINTER = ("192.168.7.2", "fd07::2")
 FORWARDING = "sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1"
@@ -99,7 +100,7 @@ def home(world: World) -> Iterator[Home]:
         ip address add 192.168.19.1/32 dev veth1; {routes("veth1", 19)}""")  # fmt: skip
     all_at_once(node.start for node in (laptop, nas))
     nas.call("new-mesh", name="home")
-    laptop.call("join-mesh", token=nas.call("invite", mesh="home", prefixes=list(HOTSPOT))["token"])
+    laptop.call("join-mesh", token=nas.call("invite", mesh="home", prefixes=[*HOTSPOT, *DOCKER])["token"])
     for subnet in OFFICE:
         nas.cli("share", subnet)
 
@@ -116,6 +117,14 @@ def home(world: World) -> Iterator[Home]:
 def test_containers_on_a_bridge_and_on_routed_links_reach_the_mesh(home: Home) -> None:
     for container in home.containers:
         home.wait_until_all_are_reached_by(container)
+
+
+def test_containers_still_reach_the_mesh_when_their_network_is_shared(home: Home) -> None:
+    for subnet in DOCKER:
+        home.laptop.call("share", network=subnet, site="docker", translated=True)
+    home.wait_until_all_are_reached_by(home.containers[0])
+    for subnet in DOCKER:
+        home.laptop.call("unshare", network=subnet)
 
 
 def test_a_hotspot_stays_outside_even_if_the_host_masquerades_everything(home: Home) -> None:

@@ -115,17 +115,46 @@ def test_a_host_in_the_lan_reaches_it_directly_and_leaks_nothing_when_it_leaves(
     assert hotel.leaks() == 0
 
 
+def plug_wifi(hotel, *addresses):
+    cable = ["ip link add name wifi up type veth peer name far", "ip link set far up"]
+    run(hotel.laptop.host, *cable, *(f"ip address add {each} dev wifi" for each in addresses))
+
+
 @pytest.mark.long
-def test_a_host_in_a_part_of_the_subnet_uses_its_gateway_only_while_that_link_has_a_carrier(hotel):
+def test_a_host_in_a_part_of_an_offline_subnet_sends_nothing_for_the_rest_to_its_gateway(hotel):
+    plug_wifi(hotel, "192.168.7.130/25", "2001:db8:7::1:2/112")
     hotel.router.stop()
     hotel.wait_for_pings("nreachable")
-    cable = ["ip link add name wifi up type veth peer name far", "ip link set far up"]
-    addresses = ["ip address add 192.168.7.130/25 dev wifi", "ip address add 2001:db8:7::1:2/112 dev wifi nodad"]
-    run(hotel.laptop.host, *cable, *addresses)
-    hotel.wait_for_pings("1 received")
+    assert hotel.leaks() == 0
 
-    run(hotel.laptop.host, "ip link set far down")
-    hotel.wait_for_pings("nreachable")
+
+@pytest.mark.long
+def test_a_wifi_inside_the_network_of_the_mesh_gets_nothing_for_subnets_or_members(hotel):
+    laptop = hotel.laptop
+    member = laptop.ipv4_of("home", "router")
+    wifi = member.rsplit(".", 2)[0] + ".250"
+    plug_wifi(hotel, f"{wifi}.77/24")
+    wait_for_value("the clash is seen", laptop.problems, ["ipv4-clash"], 10)
+
+    def route_to(address):
+        done = laptop.host.run(["ip", "route", "get", address], check=False)
+        return done.stdout + done.stderr
+
+    assert "No route to host" in route_to(PRINTER[0])
+    assert "No route to host" in route_to(member)
+    assert "dev wifi" in route_to(f"{wifi}.1")
+    assert laptop.pings(PRINTER[1])
+
+
+def test_an_open_flow_does_not_leak_while_the_routing_rules_are_deleted(hotel):
+    laptop = hotel.laptop
+    sources = (laptop.ipv4_of("home", "laptop"), laptop.address("home"))
+    laptop.kill9()  # Otherwise it would restore them.
+    run(laptop.host, "ip -4 rule flush protocol 83", "ip -6 rule flush protocol 83")
+    for source, address in zip(sources, PRINTER, strict=True):
+        laptop.host.run(["ping", "-c1", "-W0.1", "-I", source, address], check=False)
+    assert hotel.leaks() == 0
+    hotel.wait_for_pings("1 received")  # Without a mesh address as their source, they do reach the gateway.
 
 
 @pytest.mark.long

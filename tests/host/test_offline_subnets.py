@@ -2,9 +2,9 @@
 
 from ipaddress import IPv4Network, ip_address
 
-from smeg.model.host_setup.kernel_routing import FLOATING_METRIC, Network
+from smeg.model.host_setup.kernel_routing import FLOATING_METRIC, ListedRoute, Network
 from smeg.util.replacing import replace
-from tests.host.hosts import CONTAINERS, FAR_LAN, FAR_LAN_6, HOME, INSIDE, LAN, LAN_6, UPLINK, WORK, Case
+from tests.host.hosts import FAR_LAN, FAR_LAN_6, HOME, INSIDE, LAN, LAN_6, UPLINK, WORK, Case
 
 
 def offering(*subnets: Network) -> Case:
@@ -15,27 +15,36 @@ def floating(case: Case) -> set[Network]:
     return {route.prefix for route in case.plan().routes if route.metric == FLOATING_METRIC}
 
 
-def test_a_host_whose_lan_is_a_part_of_an_offline_subnet_uses_its_own_routes() -> None:
-    case = offering(LAN.supernet(), LAN_6.supernet(), FAR_LAN, FAR_LAN_6)
-    assert floating(case) == {FAR_LAN, FAR_LAN_6}
+def test_a_subnet_keeps_its_floating_route_even_if_the_lan_covers_it_or_is_a_part_of_it() -> None:
+    for subnets in ({LAN, LAN_6}, {LAN.supernet(), LAN_6.supernet()}):
+        assert floating(offering(*subnets)) == subnets
 
 
-def test_a_subnet_that_the_lan_covers_keeps_its_floating_route() -> None:
-    assert floating(offering(LAN, LAN_6)) == {LAN, LAN_6}
-
-
-def test_a_link_without_a_carrier_does_not_put_the_host_into_a_subnet() -> None:
-    wide = {LAN.supernet(), LAN_6.supernet()}
-    case = offering(*wide).with_facts(links=(UPLINK, replace(INSIDE, has_carrier=False)))
-
-    layout, _ = case.planned()
-    assert floating(case) == wide
+def test_a_link_without_a_carrier_is_no_local_network() -> None:
+    layout, _ = offering(LAN.supernet()).with_facts(links=(UPLINK, replace(INSIDE, has_carrier=False))).planned()
     assert LAN not in layout.networks()["local"]  # Otherwise the packets of containers would take the default route.
 
 
-def test_a_bridge_of_containers_does_not_put_the_host_into_a_subnet() -> None:
-    wide = IPv4Network("172.16.0.0/12")
-    assert floating(offering(wide).with_facts(links=(UPLINK, CONTAINERS))) == {wide}
+def test_a_clash_keeps_the_network_of_the_mesh_and_its_subnets_off_the_default_route() -> None:
+    home = replace(HOME, offered_subnets=(FAR_LAN,), remote_subnets=(FAR_LAN,), served=(FAR_LAN,))
+    plan = Case(meshes=(home,)).with_facts(ipv4_routes=(IPv4Network("10.7.250.0/24"),)).plan()
+    assert {(each.prefix, each.kind) for each in plan.routes} == {
+        (FAR_LAN, "unreachable"),
+        (HOME.address.network, "unreachable"),
+    }
+
+
+def test_a_clash_of_two_meshes_leaves_the_network_to_the_first() -> None:
+    second = replace(WORK, address=HOME.address, offered_subnets=(IPv4Network("10.7.130.0/24"), FAR_LAN))
+    layout, _ = Case(meshes=(HOME, second)).planned()
+    assert layout.offline == [FAR_LAN]
+
+
+def test_only_narrow_routes_of_the_host_are_exempt_from_the_second_layer() -> None:
+    narrow = ListedRoute(IPv4Network("192.168.7.128/25"), "tailscale0", table=52)
+    routes = (narrow, ListedRoute(IPv4Network("128.0.0.0/1"), "tun0"), ListedRoute(FAR_LAN, "smeg-home", is_own=True))
+    layout, _ = offering(FAR_LAN, FAR_LAN_6).with_facts(routes=routes).planned()
+    assert layout.own_routes == [narrow.prefix]
 
 
 def test_a_floating_route_does_not_hide_the_router_of_a_wider_subnet_in_another_mesh() -> None:

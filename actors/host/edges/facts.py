@@ -14,12 +14,14 @@ from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.edges.netlink.route_listing import routes_to
 from smeg.edges.system.interfaces import (
     MESH_PREFIX,
+    filtered_bridges,
     has_carrier,
     has_virtio_headers,
     is_container_bridge,
     is_routed_tap,
     is_tunnel,
     outside_ipv6,
+    stacked_macs,
 )
 from smeg.edges.system.sysctls import first_ephemeral_port
 from smeg.edges.wireguard.rtnetlink import RouteSocket
@@ -65,6 +67,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
             links.append(link)
 
     bridges = [link.name for link in links if link.is_for_containers and is_container_bridge(link.name)]
+    filtered = [name for name in filtered_bridges() if name != SINK_INTERFACE]
     mesh_indexes = {name: index for name, index in indexes.items() if name.startswith(MESH_PREFIX)}
     on_mesh_links = [(index, each) for index in mesh_indexes.values() for each in addresses[index]]
 
@@ -83,6 +86,8 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         outside_ipv6=outside_ipv6(),  # The host's routable IPv6 addresses outside the meshes.
         ipv6_tables=frozenset(route.table for route in ip.routes(6) if route.index in mesh_indexes.values()),
         container_bridges={indexes[name]: name for name in bridges},
+        filters_bridges=bool(filtered),
+        stacked_macs=tuple(sorted({mac for name in filtered for mac in stacked_macs(name)})),
     )
 
 

@@ -77,7 +77,7 @@ def remove_kill_switch(folder: Path) -> None:
     else:
         # No mesh interface is left to protect, so remove the whole main table. Access rules have their own tables.
         with closing(Tables()) as own_tables:
-            error = own_tables.ensure_main_table(wanted=None, interfaces=())
+            error = own_tables.ensure_main_table(wanted=None, interfaces=()) or own_tables.ensure_bridge_table(None)
     if error and has_kill_switch():
         raise KILL_SWITCH_NOT_REMOVED.error(f"the kill switch could not be removed: {error}", "root")
     delete_kill_switch(folder)

@@ -71,6 +71,7 @@ class HostReconciler:
         """Run the four steps, for the mesh `interfaces` that this daemon has or had. If the main table cannot be
         loaded, steps 3 and 4 use the fallback plan, which needs no nftables."""
         sysctl_problem = self._sysctls.restore_all_except(plan.sysctls)  # Step 1.
+        bridge_table_error = self.tables.ensure_bridge_table(plan.bridge_table)
         error = self.tables.ensure_main_table(wanted=plan.packet_path, interfaces=interfaces)  # Step 2.
         boot_problem = self._save_for_boot(plan)
         if error:
@@ -83,6 +84,7 @@ class HostReconciler:
         blocked_openings = self._firewalls.ensure(plan.openings, interfaces, manage=opens_firewalls)
         return ApplyResult(
             table_error=error,
+            bridge_table_error=bridge_table_error,
             kill_switch_remains=has_unwanted_kill_switch,
             owned_table_error=self.tables.owned.error,
             boot_problem=boot_problem,

@@ -40,6 +40,7 @@ class Tables:
         self._can_rewrite: bool | None = None
         """None until the kernel has given a definite answer."""
         self._tables: dict[str, NftablesTable] = {}
+        self._bridge_table = NftablesTable("bridge", TABLE)
         self._loaded: dict[str, Filter] = {}
         """What this daemon has loaded last, by the name of the table."""
         self._maybe_in_use = mesh_interfaces()
@@ -72,6 +73,10 @@ class Tables:
             self._migrated.update(interfaces)
             self._is_host_migrated = True
         return error
+
+    def ensure_bridge_table(self, wanted: Filter | None) -> NftError | None:
+        """It has its own transaction, because a kernel may lack the family `bridge`."""
+        return self._bridge_table.ensure(_ABSENT if wanted is None else table_body(wanted))
 
     def ensure_rules(self, interface: str, wanted: Filter | None, former_interface: str = "") -> NftError | None:
         """Load an interface's access rules (None if unknown). `former_interface` is the one before a key rotation."""

@@ -7,6 +7,7 @@ import fcntl
 import os
 import socket
 import struct
+from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Interface, IPv6Network, ip_address, ip_network
 from pathlib import Path
@@ -154,6 +155,22 @@ def is_container_bridge(interface: str) -> bool:
         return False
     ports = _entries(folder / "brif")
     return not any(_may_lead_outside(port.name) for port in ports)
+
+
+def filtered_bridges() -> list[str]:
+    """The bridges, if the kernel has `br_netfilter`. Its sysctls are ignored, as they change without a notification."""
+    if not Path("/proc/sys/net/bridge").exists():
+        return []
+    return [name for _, name in socket.if_nameindex() if (_SYS_CLASS_NET / name / "bridge").is_dir()]
+
+
+def stacked_macs(interface: str) -> Iterator[str]:
+    """The MAC addresses of the interfaces on top of this one, such as a macvlan on its VLAN interface."""
+    for entry in _entries(_SYS_CLASS_NET / interface):
+        if entry.name.startswith("upper_"):
+            upper = entry.name.removeprefix("upper_")
+            yield from filter(None, [read_kernel_file(_SYS_CLASS_NET / upper / "address")])
+            yield from stacked_macs(upper)
 
 
 def is_tun_or_tap(interface: str) -> bool:

@@ -23,6 +23,10 @@ MIDSTREAM = "tcp flags & (syn | rst) == 0"
 FROM_CONTAINERS = ("iifname @containers", 'meta iifkind "veth" iifname != @lans')
 """Either matches the packets of this host's containers and VMs. The second is for veths without an address, such as
 Calico's, which come and go too often to be listed."""
+BRIDGE_TAG = 0x20000000
+"""A bit in the priority of a packet that this host may only be switching (`actors/host/bridged_frames.py`)."""
+TAGGED = f"meta priority & {BRIDGE_TAG:#x} != 0"
+UNTAGGED = f"meta priority & {BRIDGE_TAG:#x} == 0"
 FAMILIES = {4: "ip", 6: "ip6"}
 _SET_REFERENCE = re.compile(r"\b(saddr|daddr|iifname) (!= )?@(\w+)")
 _COUNTER = re.compile(r"counter name (\w+)")
@@ -122,11 +126,13 @@ class DualStackTable:
         self._chains: list[str] = []
         self._rendered: dict[tuple[str, int], list[str]] = {}
 
-    def add_chain(self, name: str, hook: str, rules: Iterable[str]) -> None:
+    def add_chain(self, name: str, hook: str, rules: Iterable[str], exempt: Iterable[str] = ()) -> None:
+        """Packets that match one of `exempt` skip the chain."""
         expanded: list[str] = []
         for rule in filter(None, rules):
             expanded += self._for_each_family(rule)
         if expanded:
+            expanded = [*(f"{each} accept" for each in exempt), *expanded]
             self._chains.append(chain(name, expanded) if hook == NO_HOOK else base_chain(name, hook, expanded))
 
     def text(self) -> str:

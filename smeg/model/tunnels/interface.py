@@ -23,6 +23,8 @@ EXIT_MARK = DIRECT_MARK + 1
 """The mark on packets that have to go through an exit node, whatever other routes this host has."""
 SHARED_MARK = DIRECT_MARK + 3
 """The mark on packets that may take the routes to shared subnets, whatever their source address is."""
+RETURN_MARK = DIRECT_MARK + 5
+"""The mark on packets from shared subnets and exit nodes, with which a reverse path filter finds the way back."""
 
 
 MIN_MTU = 1280
