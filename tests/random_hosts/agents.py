@@ -18,7 +18,7 @@ from tests.random_hosts.network import USER_ID, Addresses
 from tests.random_hosts.probes import CLOSED, DNS, OPEN, Probe
 
 _PROGRAM = Path(__file__).with_name("agent.py").read_text()
-_DNS_SERVERS = ("resolver", "web", "neighbour", "desktop", "printer", "depot")
+_DNS_SERVERS = ("resolver", "web", "neighbour", "desktop", "printer", "depot", "vm")
 _QUIET = 0.05
 """Seconds without news after which a round ends, once all expected answers have come."""
 _SHORTEST, _LONGEST = 0.2 * PATIENCE, 3.0 * PATIENCE

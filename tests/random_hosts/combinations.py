@@ -43,6 +43,19 @@ class Combination:
     """The host's `user` bypasses its exit."""
     offline_router: Switch = ""
     """The daemon of `depot`, which shares a subnet, is stopped."""
+    vm: Literal["", "bridged", "two-bridges"] = ""
+    """The host's uplink is a bridge with a VM. For its firewall, Proxmox puts a second bridge in front of the VM."""
+    br_netfilter: Switch = ""
+    sysctls: Literal["", "hardened", "kubernetes", "balancer"] = ""
+    """See `SYSCTLS` in `owner.py`."""
+    ipv6_rpfilter: Switch = ""
+    """The strict reverse path filter of firewalld."""
+
+    @property
+    def absent(self) -> set[str]:
+        """The machines that such a host lacks."""
+        present = {"container": self.container, "vm": self.vm, "phone": self.phone, "partner": self.second_mesh}
+        return {name for name, exists in present.items() if not exists}
 
     @property
     def phone_has_exit(self) -> bool:
@@ -70,6 +83,8 @@ def draw(seed: int, number: int) -> Combination:
     else:
         drawn["except_networks"] = ""
         drawn["except_user"] = ""
+    if drawn["vpn"]:
+        drawn["ipv6_rpfilter"] = ""  # On Linux 7.3, it drops the replies through such a VPN.
     return Combination(**drawn)
 
 

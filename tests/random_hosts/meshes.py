@@ -2,11 +2,13 @@
 
 import json
 import re
+from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 
 from scenarios.real.hosts import World
 from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value, wait_until_all_alive
 from tests.helpers.wireguard_files import wg_quick_file
+from tests.random_hosts.baseline import fixed_addresses
 from tests.random_hosts.combinations import Combination
 from tests.random_hosts.model import RULES
 from tests.random_hosts.network import (
@@ -53,7 +55,8 @@ class Meshes:
         self.far.cli_in_process("exit", "offer")
         _share(self.far, OFFICE, "office", self.now.office, self.now.office_both_ways)
 
-    def move_to(self, new: Combination) -> None:
+    def steps_to(self, new: Combination) -> Iterator[str]:
+        """Run the commands, and pause after each, with its name."""
         old, self.now = self.now, new
 
         def differs(*names: str) -> bool:
@@ -67,28 +70,37 @@ class Meshes:
         if old.vpn:
             stop_vpn(self._world)
         change_host(self.host.host, old, new)
+        yield "the owner's changes"
         if differs("offline_router"):
             self._set_depot_offline(bool(new.offline_router))
         if old.rules and rules_change:
             self.far.cli_in_process("rules", "remove")
+            yield "rules remove"
         if old.phone and phone_changes:
             shell(self._phone, "wg-quick down wg0")
             self.host.cli_in_process("delete-static", HOME, "phone")
+            yield "delete-static"
         if differs("second_mesh"):
             self._change_second_mesh(old, new)
+            yield "the change of the second mesh"
         if differs("replaced_key"):
             self.host.cli("rotate-key", HOME, *([] if new.replaced_key else ["--end-old"]))
+            yield "rotate-key"
         if differs("share", "both_ways"):
             _share(self.host, LAN, "lan", new.share, new.both_ways)
+            yield "share"
         if differs("office", "office_both_ways"):
             _share(self.far, OFFICE, "office", new.office, new.office_both_ways)
+            yield "the office's share"
         if exits_change:
-            self._change_exits(old, new)
+            yield from self._change_exits(old, new)
         if new.phone and phone_changes:
             self._add_phone()
+            yield "device add"
         if new.rules and rules_change:
             self._converge()
             self.far.cli_in_process("rules", "apply", "-", "--yes", input=_rules(new, self.partner.address(WORK)))
+            yield "rules apply"
         if new.vpn == "before":
             self.host.stop()
         if new.vpn:
@@ -98,10 +110,11 @@ class Meshes:
         if new.vpn == "before" and new.phone:
             # The new interface cannot dial the phone, and an idle phone renews its session only after two minutes.
             shell(self._phone, "wg-quick down wg0", "wg-quick up wg0")
-        if differs("narrow_link"):
+        if differs("narrow_link") or (new.narrow_link and differs("vm")):
             set_narrow_link(self._world, bool(new.narrow_link))
         self._aim_laptop_at_host()
         self._converge()
+        yield "all commands"
 
     def _set_depot_offline(self, is_offline: bool) -> None:
         if is_offline:
@@ -131,20 +144,24 @@ class Meshes:
 
         wait_for_value("the admin can name the phone in rules", known, [added["address"]], 10)
 
-    def _change_exits(self, old: Combination, new: Combination) -> None:
+    def _change_exits(self, old: Combination, new: Combination) -> Iterator[str]:
         if old.uses_exit == "gone":
             self.far.cli_in_process("exit", "offer")
         if old.offers_exit and not new.offers_exit:
             self.laptop.cli_in_process("exit", "off")
             self.host.cli_in_process("exit", "offer", "--stop")
+            yield "exit offer --stop"
         if old.uses_exit and not new.uses_exit:
             self.host.cli_in_process("exit", "off")
+            yield "exit off"
         use_changes = new.uses_exit != old.uses_exit or _exit_options(new) != _exit_options(old)
         if new.uses_exit and use_changes:
             self._use_exit(self.host, self.far, *_exit_options(new))
+            yield "exit use"
         if new.offers_exit and not old.offers_exit:
             self.host.cli_in_process("exit", "offer")
             self._use_exit(self.laptop, self.host)
+            yield "exit offer"
         if new.uses_exit == "gone":
             self.far.cli_in_process("exit", "offer", "--stop")
 
@@ -176,16 +193,12 @@ class Meshes:
 
     def addresses(self) -> Addresses:
         """The addresses that exist now. It waits until the daemons have chosen them."""
-        found = dict(FIXED)
+        found = fixed_addresses(self.now)
         wait_for("all addresses are chosen", lambda: self._add_chosen(found), 10)
         if self.now.phone:
             (line,) = re.findall("^Address = .*", wg_quick_file(self._phone, "wg0").read_text(), re.MULTILINE)
             found |= {("phone.mesh", ip_address(each).version): each for each in re.findall(r"(\S+)/", line)}
-        absent = [
-            *([] if self.now.container else ["container", "host.bridge"]),
-            *([] if self.now.private_uplink else ["host.private", "neighbour.private"]),
-        ]
-        return {key: address for key, address in found.items() if key[0] not in absent}
+        return found
 
     def _add_chosen(self, found: Addresses) -> bool:
         """Add the addresses in the meshes. Returns whether none is missing."""

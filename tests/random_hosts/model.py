@@ -2,7 +2,7 @@
 
     container ─┐                      ┌─ far ── printer    `far` is an exit, and shares the printer's office
     desktop ── host ─┬─── internet ───┼─ laptop            a member, like `host` and `far`
-          neighbour ─┘   (resolver)   ├─ partner           a member of the second mesh
+      neighbour, vm ─┘   (resolver)   ├─ partner           a member of the second mesh
                                       ├─ depot             a member that shares the network of `depot.lan`
                                       └─ phone, web        the host's phone; a stranger
 
@@ -48,7 +48,7 @@ def expected(c: Combination, p: Probe) -> str:
     in_mesh = p.which in ("mesh", "former", "work", "range", "work_range") or p.machine in ("printer", "depot")
     if p.client in ("host", "container", "desktop"):
         return from_host_to_mesh(c, p) if in_mesh else from_host_to_elsewhere(c, p)
-    if p.client not in ("neighbour", "web") and (in_mesh or (c.share and p.target in ("desktop", "host.lan"))):
+    if p.client not in ("neighbour", "web", "vm") and (in_mesh or (c.share and p.target in ("desktop", "host.lan"))):
         return from_mesh(c, p)
     if p.client == "phone":
         return from_phone_with_exit(c, p)

@@ -39,6 +39,7 @@ _NAMED = {
     **{name: (f"198.18.{n}.2/24", f"2001:db8:{n}::2/64") for n, name in enumerate(_PUBLIC, 1)},
     **{f"resolver.{name}": (f"198.18.{n}.1/24", f"2001:db8:{n}::1/64") for n, name in enumerate(_PUBLIC, 1)},
     "neighbour": ("198.18.1.3/24", "2001:db8:1::3/64"),
+    "vm": ("198.18.1.4/24", "2001:db8:1::4/64"),
     "neighbour.private": ("192.168.0.3/24",),
     "host.private": ("192.168.0.2/24",),
     "host.lan": ("192.168.1.1/24", "2001:db8:a::1/64"),
@@ -91,6 +92,11 @@ def _behind(machine: str, switch: str, gateway: str) -> list[str]:
     return [_plugging(machine, "eth0", switch, machine), _routing(_DEFAULT, gateway)]
 
 
+def configuring_uplink() -> str:
+    """The commands that give the host's `eth0` its addresses and routes."""
+    return "\n".join(["ip link set eth0 up", assigning("host", "eth0"), _routing(_DEFAULT, "resolver.host")])
+
+
 def set_narrow_link(world: World, is_narrow: bool) -> None:
     """The router drops large UDP packets from and to the host. TCP outside the meshes passes, as with MSS clamping."""
     rules = (
@@ -103,11 +109,12 @@ def set_narrow_link(world: World, is_narrow: bool) -> None:
 
 
 def build(world: World) -> None:
-    for switch in (*_PUBLIC, "lan", "office", "store", "docker"):
+    for switch in (*_PUBLIC, "lan", "office", "store", "docker", "vm"):
         bridge = ["type", "bridge", "stp_state", "0", "forward_delay", "0", "mcast_snooping", "0"]
         world.run(["ip", "link", "add", f"to-{switch}", "up", *bridge]).check_returncode()
     scripts = {name: _behind(name, name, f"resolver.{name}") for name in _PUBLIC}
     scripts["host"] += [_plugging("host", "lan0", "lan", "host.lan"), _plugging("host", "veth0", "docker")]
+    scripts["host"] += [_plugging("host", "tap0", "vm")]
     scripts["far"] += [_plugging("far", "lan0", "office", "far.office"), _FORWARD]
     scripts["depot"] += [_plugging("depot", "lan0", "store", "depot.lan")]
     scripts["desktop"] = _behind("desktop", "lan", "host.lan")
@@ -118,6 +125,7 @@ def build(world: World) -> None:
         assigning("neighbour.private", "eth0"),
         _routing(("10.0.0.0/8", "fc00::/7", *LAN), "host"),
     ]
+    scripts["vm"] = [*_behind("vm", "vm", "resolver.host"), _routing(("10.0.0.0/8", "fc00::/7"), "host")]
     scripts["resolver"] = [
         *(_plugging("resolver", f"{name}0", name, f"resolver.{name}") for name in _PUBLIC),
         f"ip address add {RESOLVER} dev lo",

@@ -48,13 +48,32 @@ _TARGETS = {
     "partner": "host.work host.work:8080 host.mesh host.mesh:8080 host.former laptop.mesh desktop desktop.work_range",
     "neighbour": "host host:8080 host.private host.mesh host.former host.work laptop.mesh desktop desktop.range",
     "web": "host host:81 host:8080 desktop",
+    "vm": "host.mesh host.mesh:8080 laptop.mesh",
+}
+_NEARBY = "host host:8080 host.lan host.lan:8080 host.bridge container desktop desktop:53 vm vm:53 neighbour"
+_LOCAL_TARGETS = {
+    **dict.fromkeys(("host", "container", "desktop"), f"{_NEARBY} neighbour.private web web:53"),
+    "vm": f"{_NEARBY} neighbour:53 web web:53 depot.lan",
+    "neighbour": f"{_NEARBY} host.private",
+    "web": "host host:8080 desktop vm vm:53",
 }
 _PHONE_WITH_EXIT = {"phone": f"{_TARGETS['phone']} web web:53 neighbour.private container desktop printer depot.lan"}
 
 
 def probes(absent: Container[str], addresses: Container[tuple[str, int]], phone_has_exit: bool) -> Iterator[Probe]:
     """`absent` are machines, and `addresses` the names and families of the addresses that exist."""
-    for client, targets in (_TARGETS | _PHONE_WITH_EXIT if phone_has_exit else _TARGETS).items():
+    return _probes(_TARGETS | _PHONE_WITH_EXIT if phone_has_exit else _TARGETS, absent, addresses)
+
+
+def local_probes(absent: Container[str], addresses: Container[tuple[str, int]]) -> Iterator[Probe]:
+    """The requests that need no mesh."""
+    return (each for each in _probes(_LOCAL_TARGETS, absent, addresses) if each.client != each.machine)
+
+
+def _probes(
+    by_client: dict[str, str], absent: Container[str], addresses: Container[tuple[str, int]]
+) -> Iterator[Probe]:
+    for client, targets in by_client.items():
         for word, family, protocol in product(targets.split(), (4, 6), ("tcp", "udp")):
             target, _, port = word.partition(":")
             if client not in absent and (target, family) in addresses:

@@ -13,12 +13,13 @@ from smeg.util.replacing import replace
 from tests.helpers.left_out import need
 from tests.helpers.nodes import make_world, wait_for, wait_for_value
 from tests.random_hosts.agents import Agents, Comparison
+from tests.random_hosts.baseline import Twin, fixed_addresses, is_for_exit
 from tests.random_hosts.combinations import CHOICES, Combination, draw, read
 from tests.random_hosts.meshes import Meshes
 from tests.random_hosts.model import expected, first_problem
 from tests.random_hosts.network import HAS_USER, build
 from tests.random_hosts.owner import changed_forwarding
-from tests.random_hosts.probes import probes
+from tests.random_hosts.probes import Probe, probes
 
 pytestmark = pytest.mark.slow
 
@@ -35,16 +36,19 @@ class Bench:
 
     def __init__(self) -> None:
         self._stack = ExitStack()
-        self._running: tuple[Meshes, Agents] | None = None
+        self._running: tuple[Meshes, Agents, Twin] | None = None
         self.last = Combination()
 
     def check(self, combination: Combination) -> None:
         if not HAS_USER:
             combination = replace(combination, except_user="")
-        meshes, agents = self._running or self._start()
+        meshes, agents, twin = self._running or self._start()
         before, self.last = meshes.now, combination
         try:
-            meshes.move_to(combination)
+            flows = twin.working_flows(combination)
+            assert any(probe.client == "vm" for probe in flows) == bool(combination.vm)
+            for step in meshes.steps_to(combination):
+                _demand(flows, agents, combination, step, may_use_exit=bool(before.uses_exit or combination.uses_exit))
             _compare(meshes, agents)
         except (Exception, pytest.fail.Exception) as failure:
             self.close()
@@ -53,13 +57,14 @@ class Bench:
             failure.add_note(f"after the one before: make test-hosts ONLY='{before}; {combination}'")
             raise
 
-    def _start(self) -> tuple[Meshes, Agents]:
+    def _start(self) -> tuple[Meshes, Agents, Twin]:
         need("iptables-restore", "ip6tables-restore", "wg-quick")
         self.close()
         world = self._stack.enter_context(make_world())
         build(world)
         with_user = world.hosts["host"] if HAS_USER else None
-        self._running = Meshes(world), Agents(world.hosts.values(), with_user=with_user)
+        twin = Twin(self._stack.enter_context(make_world()))
+        self._running = Meshes(world), Agents(world.hosts.values(), with_user=with_user), twin
         return self._running
 
     def close(self) -> None:
@@ -67,10 +72,19 @@ class Bench:
         self._stack.close()
 
 
+def _demand(flows: dict[Probe, str], agents: Agents, c: Combination, step: str, may_use_exit: bool) -> None:
+    kept = {probe: outcome for probe, outcome in flows.items() if not (may_use_exit and is_for_exit(probe))}
+    agents.fills_packets = False
+    comparison = Comparison(agents, kept, fixed_addresses(c))
+    try:
+        wait_for(f"after {step}, the flows work as without smegmesh", comparison.agrees, 20)
+    except pytest.fail.Exception as failure:
+        raise AssertionError(f"{failure.msg}\n{comparison.report()}") from None
+
+
 def _compare(meshes: Meshes, agents: Agents) -> None:
     c, addresses = meshes.now, meshes.addresses()
-    present = {"container": c.container, "phone": c.phone, "partner": c.second_mesh, "user": HAS_USER}
-    absent = {name for name, exists in present.items() if not exists}
+    absent = c.absent if HAS_USER else {*c.absent, "user"}
     claims = {probe: expected(c, probe) for probe in probes(absent, addresses, c.phone_has_exit)}
     agents.fills_packets = bool(c.narrow_link)
     comparison = Comparison(agents, claims, addresses)
@@ -119,6 +133,7 @@ def test_the_200_combinations_have_every_choice_together_with_every_other() -> N
         ("uses_exit", "except_networks"): set(product([""], CHOICES["except_networks"][1:])),
         ("uses_exit", "except_user"): {("", "yes")},
         ("vpn", "except_networks"): set(product(CHOICES["vpn"][1:], CHOICES["except_networks"][1:])),
+        ("vpn", "ipv6_rpfilter"): set(product(CHOICES["vpn"][1:], ["yes"])),
         ("vpn", "except_user"): set(product(CHOICES["vpn"][1:], ["yes"])),
     }
     for one, other in combinations(CHOICES, 2):
