@@ -95,6 +95,16 @@ class SignedRules(Struct, frozen=True, dict=True):
     def equals_but_for_version(self, other: SignedRules) -> bool:
         return self.without_version() == other.without_version()
 
+    def extends(self, other: SignedRules) -> bool:
+        """Whether these rules have all rules, groups and names of `other`, and so allow at least as much."""
+        if self.rules is None or other.rules is None:
+            return self.rules is None
+        allowed = {(each.sources, each.destinations, each.services, each.via) for each in self.rules.allow}
+        if any((each.sources, each.destinations, each.services, each.via) not in allowed for each in other.rules.allow):
+            return False
+        meanings = ((other.rules.groups, self.rules.groups), (other.names, self.names))
+        return all(set(before[name]) <= set(after.get(name, ())) for before, after in meanings for name in before)
+
     def without_version(self) -> SignedRules:
         lines = (line for line in LINE_BREAK.split(self.text or "") if not VERSION.fullmatch(line))
         return self if self.text is None else replace(self, text="\n".join(lines).rstrip("\n"))

@@ -10,7 +10,16 @@ from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.declaration import Command, Http
 from smeg.commands.invitations import Lasts, Prefixes, Tags, WithOwner
 from smeg.commands.members import MemberPermissions, RoleName
-from smeg.commands.values import Changed, Constraints, InMesh, NodeName, NodeRef, ProblemRow
+from smeg.commands.values import (
+    CHANGE_TIMEOUT_SECONDS,
+    Changed,
+    Constraints,
+    Delivered,
+    InMesh,
+    NodeName,
+    NodeRef,
+    ProblemRow,
+)
 
 
 class AdminRow(NodeName):
@@ -78,7 +87,7 @@ class KeptOut(TypedDict):
     """The former admin's action on a device. Without this field, the machine's earlier tags or expiry are lost."""
 
 
-class RemovedAdmin(Changed):
+class RemovedAdmin(Changed, Delivered):
     removed: str
     """The name of the former admin. It is empty if that node is not a member."""
     node: str
@@ -101,6 +110,7 @@ ADMIN_REMOVE = Command(
     "Revoke the permissions of an admin, and cancel its tokens. The node stays a member.",
     actor="mesh", effect="update", requires=("documents",),
     http=Http("DELETE /meshes/{mesh}/admins/{node}", "remove_admin"),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 
 
@@ -153,7 +163,7 @@ class GrantRequest(GrantArguments):
     """The machine was selected by its owner, and not named. Then a device that an undo keeps out is refused."""
 
 
-class NodePermissions(NodeName, MemberPermissions, Changed):
+class NodePermissions(NodeName, MemberPermissions, Changed, Delivered):
     tags: list[str]
     """All tags that the member or device has now."""
     device: bool
@@ -171,6 +181,7 @@ DEVICE_KEPT_OUT = "device-kept-out"  # The error code for `by_owner`.
 GRANT = Command(
     "grant", GrantRequest, NodePermissions, "Grant permissions or tags to a member, or with `revoke` remove them.",
     actor="mesh", effect="update", requires=("documents",),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 
 

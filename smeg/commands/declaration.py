@@ -15,10 +15,11 @@ ActorName = Literal["control", "node", "host", "mesh", "membership", "paths"]
 Effect = Literal["read", "update", "create"]
 """An `update` is idempotent. A `create` is not: each call creates something new, such as a token. The responses of both
 have the field `changed`."""
-Prerequisite = Literal["members", "interface", "documents"]
+Prerequisite = Literal["members", "interface", "documents", "sync"]
 """A command's precondition after the daemon's start. It waits until the `members` are loaded, or until the `interface`
 has reported its state. A command that needs the `documents` (the mesh's replicated state) is refused during the initial
-sync, because it could lock out members that are not known yet, or build on an outdated setting."""
+sync, because it could lock out members that are not known yet, or build on an outdated setting. A command that replaces
+a whole value needs a `sync` with another member, and takes the argument `offline`."""
 
 type Fields = Mapping[str, object]
 """The arguments of a command (`A`), or its response (`R`)."""

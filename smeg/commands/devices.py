@@ -10,7 +10,7 @@ from typing import Annotated, Any, NotRequired, TypedDict
 from smeg.commands.declaration import Command, Http
 from smeg.commands.invitations import Lasts, Tags, WithOwner, WithReach
 from smeg.commands.members import ChosenOptions, DeviceRow
-from smeg.commands.values import Changed, Constraints, InMesh, MeshName, ProblemRow
+from smeg.commands.values import CHANGE_TIMEOUT_SECONDS, Changed, Constraints, Delivered, InMesh, MeshName, ProblemRow
 
 MAX_DEVICE_LIFETIME = 10 * 365 * 24 * 3600
 """The longest lifetime of a device, in seconds."""
@@ -42,7 +42,7 @@ class BackupPeer(TypedDict):
     """The IPv6 address of the backup peer in the mesh."""
 
 
-class _ChangedDevice(Changed):
+class _ChangedDevice(Changed, Delivered):
     warning: NotRequired[str]
     """Present if the change makes a backup's devices final, although members may have a newer list."""
 
@@ -156,6 +156,7 @@ class RenewDeviceRequest(AddDeviceRequest):
 RENEW_DEVICE = Command(
     "renew-device", RenewDeviceRequest, AddedDevice, "Replace the key and the file of a device of this node.",
     actor="mesh", effect="create", requires=("documents",),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 
 
@@ -237,6 +238,7 @@ DELETE_DEVICE = Command(
     "delete-static", DeleteDeviceRequest, DeletedDevice, "Remove a device that this node has added.",
     actor="mesh", effect="update",
     http=Http("DELETE /meshes/{mesh}/devices/{name}", "delete_device", internal=("remote", "admin")),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 
 
@@ -254,6 +256,7 @@ DISABLE_DEVICE = Command(
     "disable-device", SwitchDeviceRequest, SwitchedDevice,
     "Suspend a device of this node. It keeps its name and its addresses.",
     actor="mesh", effect="update",
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 ENABLE_DEVICE = Command(
     "enable-device", SwitchDeviceRequest, SwitchedDevice,

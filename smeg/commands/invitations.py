@@ -5,7 +5,7 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME, MAX_USES
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import MemberPermissions, RoleName
-from smeg.commands.values import Changed, Constraints, InMesh, ProblemRow
+from smeg.commands.values import CHANGE_TIMEOUT_SECONDS, Changed, Constraints, Delivered, InMesh, ProblemRow
 
 TOKEN_HOURS = 24
 """How long a token is valid by default."""
@@ -183,7 +183,7 @@ class CancelTokenRequest(InMesh):
     """The id of the token, as the list of tokens shows it."""
 
 
-class CancelledToken(Changed):
+class CancelledToken(Changed, Delivered):
     id: str
     used_by: list[str]
     """The names of the members that have joined with the token. They stay in the mesh."""
@@ -192,4 +192,5 @@ class CancelledToken(Changed):
 CANCEL_TOKEN = Command(
     "cancel-token", CancelTokenRequest, CancelledToken, "Cancel a token. Nodes that have joined with it stay.",
     actor="mesh", effect="update", requires=("documents",), http=Http("DELETE /meshes/{mesh}/tokens/{token}"),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip

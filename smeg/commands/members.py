@@ -10,8 +10,10 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME, MAX_OVERLAP
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import (
+    CHANGE_TIMEOUT_SECONDS,
     Changed,
     Constraints,
+    Delivered,
     DnsName,
     InMesh,
     MeshName,
@@ -308,7 +310,7 @@ class Guest(NodeName):  # A member that the evicted node had admitted.
     """Whether the node is still a member, although the evicted node had admitted it."""
 
 
-class Evicted(Changed):
+class Evicted(Changed, Delivered):
     evicted: str
     node: NotRequired[str]
     """The id of the evicted node. The field is left out for a device."""
@@ -330,6 +332,7 @@ EVICT = Command(
     "evict", EvictRequest, Evicted,
     "Remove a member permanently, on all members. Needs the mesh's admin key on this node.",
     actor="mesh", effect="update", requires=("documents",), http=Http("POST /meshes/{mesh}/evictions", status=201),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 
 

@@ -3,7 +3,7 @@
 from typing import Annotated, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, Constraints, InMesh, ProblemRow
+from smeg.commands.values import CHANGE_TIMEOUT_SECONDS, Changed, Constraints, Delivered, InMesh, ProblemRow
 
 
 class OwnedMachinesRequest(InMesh):
@@ -112,7 +112,7 @@ class GrantReachRequest(ReachChange):
     """The names of this node's meshes by id, which a reach may name. The Node actor adds them."""
 
 
-class ChangedReach(OwnedReach, Changed):
+class ChangedReach(OwnedReach, Changed, Delivered):
     warnings: list[ProblemRow]
 
 
@@ -123,8 +123,10 @@ GRANT_REACH = Command(
 REVOKE_REACH = Command(
     "revoke-reach", ReachChange, ChangedReach, "Remove destinations from the reach of a guest.",
     actor="mesh", effect="update", requires=("documents",),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 END_REACH = Command(
     "end-reach", OfOwner, ChangedReach, "Remove all of a guest's reach, also what is added concurrently.",
     actor="mesh", effect="update", requires=("documents",),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip

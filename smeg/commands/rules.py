@@ -8,7 +8,19 @@ is refused until that has been synced. `viewers` are users with read-only access
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, Constraints, InMesh, MeshName, NodeName, NodeRef, ProblemRow
+from smeg.commands.values import (
+    CHANGE_TIMEOUT_SECONDS,
+    Changed,
+    Constraints,
+    Delivered,
+    InMesh,
+    MayBeOffline,
+    MeshName,
+    NodeName,
+    NodeRef,
+    OfflineInMesh,
+    ProblemRow,
+)
 
 MAX_TRIAL_SECONDS = 24 * 3600
 MAX_RULES_VERSION = 10**15 - 1
@@ -209,14 +221,14 @@ class ProposedRules(RulesText):
     """Apply the rules even if the rules have changed meanwhile."""
 
 
-class ApplyRulesRequest(ProposedRules, BindingOptions):
+class ApplyRulesRequest(ProposedRules, BindingOptions, MayBeOffline):
     trial: NotRequired[Annotated[int, Constraints("duration", low=0, high=MAX_TRIAL_SECONDS)] | None]
     """Roll back after this time, unless an admin confirms the new rules."""
     meshes: NotRequired[dict[str, str]]
     """The names of this node's meshes by id, which rules may name. The Node actor adds them."""
 
 
-class AppliedRules(Changed):
+class AppliedRules(Changed, Delivered):
     version: int
     trial_until: int | None
     lost_by: list[str]
@@ -228,20 +240,26 @@ class AppliedRules(Changed):
 
 RULES_APPLY = Command(
     "rules-apply", ApplyRulesRequest, AppliedRules, "Apply new rules. Needs the mesh's admin key on this node.",
-    actor="mesh", effect="update", requires=("members", "documents"),
+    actor="mesh", effect="update", requires=("members", "documents", "sync"),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 RULES_CONFIRM = Command(
     "rules-confirm", InMesh, AppliedRules, "Keep the rules that are on trial.",
     actor="mesh", effect="update", requires=("documents",),
     http=Http("POST /meshes/{mesh}/rules/confirm", "confirm_rules"),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 RULES_UNDO = Command(
-    "rules-undo", InMesh, AppliedRules, "Roll back the rules that are on trial now.",
-    actor="mesh", effect="update", requires=("documents",), http=Http("POST /meshes/{mesh}/rules/undo", "undo_rules"),
+    "rules-undo", OfflineInMesh, AppliedRules, "Roll back the rules that are on trial now.",
+    actor="mesh", effect="update", requires=("documents", "sync"),
+    http=Http("POST /meshes/{mesh}/rules/undo", "undo_rules"),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 RULES_REMOVE = Command(
-    "rules-remove", InMesh, AppliedRules, "Remove all rules, which allows all traffic except from guests.",
-    actor="mesh", effect="update", requires=("documents",), http=Http("DELETE /meshes/{mesh}/rules", "remove_rules"),
+    "rules-remove", OfflineInMesh, AppliedRules, "Remove all rules, which allows all traffic except from guests.",
+    actor="mesh", effect="update", requires=("documents", "sync"),
+    http=Http("DELETE /meshes/{mesh}/rules", "remove_rules"),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 
 

@@ -7,7 +7,7 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command
 from smeg.commands.exits import ADVERTISE_TIMEOUT_SECONDS, Advertiser
-from smeg.commands.values import Changed, Constraints, InMesh, MeshName, NodeName
+from smeg.commands.values import CHANGE_TIMEOUT_SECONDS, Changed, Constraints, MeshName, NodeName, OfflineInMesh
 
 NetworkText = Annotated[str, Constraints("subnet", example="192.168.1.0/24")]
 
@@ -129,7 +129,7 @@ IPV4 = Command(
 )  # fmt: skip
 
 
-class SetIpv4Request(InMesh):
+class SetIpv4Request(OfflineInMesh):
     range: NotRequired[str]
     """The IPv4 network of the members, or `none`. An empty string keeps the current network."""
 
@@ -141,5 +141,6 @@ class SignedIpv4Network(Changed):
 SET_IPV4 = Command(
     "set-ipv4", SetIpv4Request, SignedIpv4Network,
     "Sign the IPv4 network of a mesh. Needs the mesh's admin key on this node.",
-    actor="mesh", effect="update", requires=("documents",),
+    actor="mesh", effect="update", requires=("documents", "sync"),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip

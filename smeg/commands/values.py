@@ -10,6 +10,12 @@ MIN_ID_PREFIX = 4
 """The length from which an id prefix competes with names. Shorter names match many ids by chance."""
 NEVER = 253_370_764_800
 """The expiry of a device that does not expire: the year 9999, which all software can still show as a date."""
+SYNC_SECONDS = 10.0
+"""How long a command that replaces a whole value waits for the documents of a member that seems to be online."""
+DELIVERY_SECONDS = 15.0
+"""How long a command that takes access away waits for such a member to store the change."""
+CHANGE_TIMEOUT_SECONDS = SYNC_SECONDS + DELIVERY_SECONDS + 10.0
+"""The client's timeout for both kinds of commands."""
 ValueFormat = Literal[
     "", "unparsed", "duration", "name or id", "dns label", "dns label as typed", "alias", "description", "service name",
     "txt attributes", "tags", "prefixes", "subnet", "ipv4 network", "ipv4 or none", "ip addresses", "token or code",
@@ -52,6 +58,21 @@ class InAnyMesh(TypedDict):
 class Changed(TypedDict):
     changed: bool
     """False if everything was as requested already."""
+
+
+class Delivered(TypedDict):
+    delivered: NotRequired[bool]
+    """Present if the change takes access away. False if it is saved on this node, but not yet in force, because no
+    other member has confirmed it. The daemon keeps trying."""
+
+
+class MayBeOffline(TypedDict):
+    offline: NotRequired[bool]
+    """Replace the value even if no member answers. That overwrites any change by another admin that is unknown here."""
+
+
+class OfflineInMesh(InMesh, MayBeOffline):
+    pass
 
 
 class MeshName(TypedDict):

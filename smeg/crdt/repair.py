@@ -124,6 +124,15 @@ class Repair:
         """A request for all documents and certificates of the first `MAX_NODES` of these nodes."""
         return pack(PayloadKind.GET_WITH_CERTIFICATES, list(nodes)[:MAX_NODES])
 
+    def request_documents(self, keys: Iterable[NodeKey]) -> list[bytes]:
+        """Requests for the documents under all these keys, without certificates."""
+        return _pack_bundles(PayloadKind.GET_DOCUMENTS, ([key] for key in keys), MAX_NODES)
+
+    def request_annexes(self, node: NodeKey, labels: Collection[str]) -> bytes:
+        """A request for a node's annexes with these labels, and for those that this replica lacks."""
+        others = (annex for annex in self._replica.sorted_annexes(node) if annex.label not in labels)
+        return pack(PayloadKind.GET_OTHER_DOCUMENTS, [node, b"".join(each.hash[:_ANNEX_ID_BYTES] for each in others)])
+
     def documents(self, nodes: Iterable[NodeKey]) -> list[bytes]:
         """Payloads with all documents of some nodes: those of admins, then records, then annexes. So no record arrives
         before the document that has ended its membership."""
@@ -296,6 +305,20 @@ class Repair:
             if _PREFIX_BYTES <= len(prefix) <= KEY_BYTES:
                 nodes += self._replica.digest.listing(prefix.hex())
         return list(dict.fromkeys(nodes))
+
+
+def unconditional_opening() -> bytes:
+    """An opening to which even an equal replica responds."""
+    return pack(PayloadKind.ROOT_DIGEST, [EMPTY])
+
+
+def barrier(nonce: bytes) -> bytes:
+    """A request that every replica answers with `barrier_echo`. It lists an annex of a node that does not exist."""
+    return pack(PayloadKind.GET_OTHER_DOCUMENTS, [nonce, bytes(_ANNEX_ID_BYTES)])
+
+
+def barrier_echo(nonce: bytes) -> bytes:
+    return pack(PayloadKind.GET_OTHER_ANNEXES, [nonce, b""])
 
 
 def _pack_bundles(

@@ -34,6 +34,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import MAX_LIST_ENTRIES, CertifiedNode, Member
 from smeg.documents.removes import NodeEviction, PermanentEviction, key_prefixes, read_as_eviction
 from smeg.errors import LocalError, Problem
+from smeg.model.membership.delivery import Delivery
 from smeg.util.notation import first_few
 
 MAX_REASON_BYTES = 200
@@ -83,7 +84,9 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
         "warnings": stale_reference_warnings(directory, removed, context.wall()) + _lost_devices(inventory, removed),
         "changed": bool(documents),
     }
-    return Change(documents=tuple(dict.fromkeys(documents)), response=response)
+    losing_access = tuple(sorted({node, *(member.key for member in removed)}))
+    delivery = Delivery(f"the eviction of {response['evicted']}", losing_access)
+    return Change(documents=tuple(dict.fromkeys(documents)), response=response, delivery=delivery)
 
 
 def _printable_reason(text: str) -> str:

@@ -19,8 +19,10 @@ from smeg.commands.owners import (
 from smeg.commands.values import problem_row
 from smeg.crdt.inventory import DeviceEntry, Inventory
 from smeg.errors import LocalError
+from smeg.model.membership.delivery import Delivery
 from smeg.model.settings.owners import GUEST, Owner, owner_tag
 from smeg.model.settings.reaches import as_texts, ending_value, setting_name
+from smeg.util.replacing import replace
 
 
 @handles(GRANT_REACH)
@@ -39,7 +41,7 @@ def revoke_reach(context: MeshContext, arguments: ReachChange) -> Change[Changed
     owner = _owner(context, arguments)
     unwanted = {text: read_reach(text) for text in arguments["reach"]}
     after = without_items(current_reach(context, owner.id), unwanted, known_entities(context.facts))
-    return _sign(context, owner, after)
+    return replace(_sign(context, owner, after), delivery=_delivery(context, owner))
 
 
 @handles(END_REACH)
@@ -49,7 +51,13 @@ def end_reach(context: MeshContext, arguments: OfOwner) -> Change[ChangedReach]:
     state = context.directory.setting(setting_name(owner.id))
     signed = context.setting_signer.sign_change(state, lambda _: ending_value(state))
     response = ChangedReach(owner=owner.name, owner_id=owner.id, reach=[], warnings=[], changed=True)
-    return Change(documents=signed.documents, response=response)
+    return Change(documents=signed.documents, response=response, delivery=_delivery(context, owner))
+
+
+def _delivery(context: MeshContext, owner: Owner) -> Delivery:
+    inventory = context.inventory
+    machines = (key for key, entry in inventory.nodes.items() if owner.id in inventory.tags_of(entry))
+    return Delivery(f"the smaller reach of {owner.name}", tuple(sorted(machines)))
 
 
 def _owner(context: MeshContext, arguments: OfOwner) -> Owner:

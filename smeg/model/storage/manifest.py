@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from smeg.documents.token_summary import TokenSummary
 from smeg.errors import LocalError
+from smeg.model.membership.delivery import Undelivered
 from smeg.problems.daemon import DOCUMENTS_LOST, STATE_FILE_DAMAGED
 
 
@@ -49,6 +50,8 @@ class Manifest(Struct, frozen=True, rename="camel"):
     """When the user last accepted a loss, in seconds since 1970. This node refuses tokens that are older."""
     was_lost: bool = False
     """Whether `was_damaged` is set only because the former manifest could not be read. It may have recorded a loss."""
+    undelivered: tuple[Undelivered, ...] = ()
+    """This node's changes that take access away, and that no other member has confirmed."""
 
 
 class Loss(Struct, frozen=True):
