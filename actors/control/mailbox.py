@@ -23,7 +23,7 @@ type Inbox = (
     | m.InterfaceApplied
     | m.InterfaceFailed
     | m.InterfaceReady
-    | m.Ipv4Routed
+    | m.Ipv4Checked
     | m.IsolationChanged
     | m.KeysWithoutBackup
     | m.LinkFailed

@@ -352,6 +352,7 @@ class HostActor(Actor[Inbox, Outbox]):
             yield from self._confinement.answers(self._outcome.layout.confined, is_held)
             yield self._outcome.denied_to_exit_users
             yield self._outcome.ipv4_routed
+            yield from self._outcome.ipv4_checks
             yield m.LansChecked(
                 self._lans.own_addresses, {**self._lans.impairments(), **self._counters.services.impairments}
             )

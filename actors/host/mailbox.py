@@ -37,6 +37,7 @@ type Outbox = (
     | m.DnsDeniedNetworks
     | m.ExitDegraded
     | m.FilterLoaded
+    | m.Ipv4Checked
     | m.Ipv4Routed
     | m.LansChecked
     | m.MeshSetUp

@@ -24,8 +24,11 @@ from smeg.problems.exits import RESOLVER_LINK_LOCAL
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE
 from smeg.problems.nftables import NftError, nft_remedy, owned_table_remedy
+from smeg.util.replacing import replace
 
 _SYSTEMD_RESOLVED_STUB = IPv4Address("127.0.0.53")
+_CLASH_FOR_MEMBERS = "this host has no IPv4 in the mesh, because one of its networks overlaps that of the mesh"
+"""The reason for a failed offer is published, so it must not name the host's own networks."""
 
 
 class ApplyResult(Struct, frozen=True):
@@ -71,7 +74,7 @@ class Outcome(Struct, frozen=True, dict=True):
         yield from self.exit_problems()
         yield from self._table_problems()
         yield from self._resolver_problems()
-        yield from self.plan.clashes.values()  # A *clash*: a mesh's IPv4 network overlaps one of the host.
+        yield from (clash.problem for clash in self.plan.clashes.values())
 
         if applied.sysctl_problem is not None:
             yield applied.sysctl_problem
@@ -166,6 +169,10 @@ class Outcome(Struct, frozen=True, dict=True):
         return m.Ipv4Routed({mesh.id: mesh.address.network for mesh in self.layout.meshes if mesh.address is not None})
 
     @cached_property
+    def ipv4_checks(self) -> list[m.Ipv4Checked]:
+        return [m.Ipv4Checked(mesh.id, self.plan.clashes.get(mesh.interface)) for mesh in self.layout.meshes]
+
+    @cached_property
     def denied_to_exit_users(self) -> m.DnsDeniedNetworks:
         """Where users may not query DNS. The `EXIT_DNS_IPS` addresses are no hosts, but aliases of this exit node."""
         layout = self.layout
@@ -179,7 +186,8 @@ class Outcome(Struct, frozen=True, dict=True):
 
     def _setup_problems(self, mesh: MeshOnHost) -> SetupProblems:
         nat = _nat_problem(self.applied.table_error) if self.applied.table_error else None
-        clash = self.plan.clashes.get(mesh.interface)
+        found = self.plan.clashes.get(mesh.interface)
+        clash = replace(found.problem, message=_CLASH_FOR_MEMBERS) if found else None
         ipv4 = nat or clash or self._forwarding_problem(mesh, 4)
         dns = None if mesh.answers_dns else self.dns_problem
         return SetupProblems(nat=nat, ipv4=ipv4, ipv6=self._forwarding_problem(mesh, 6), dns=dns, address=clash)

@@ -5,6 +5,7 @@
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from ipaddress import IPv4Network, IPv6Network
+from typing import Literal, NamedTuple
 
 from actors.host.bridged_frames import bridge_table
 from actors.host.forwarding import ForwardingPlan
@@ -13,11 +14,10 @@ from actors.host.offline_subnets import floating_routes
 from actors.host.packet_path import packet_path
 from actors.host.routing_rules import routing_rules
 from smeg.config.configuration import Config
-from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import last_quarter
 from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS
 from smeg.model.host_setup.forwarding import Mode
-from smeg.model.host_setup.host_plan import Filter, HostFacts, HostPlan, HostRoute, HostSettings, MeshOnHost
+from smeg.model.host_setup.host_plan import Filter, HostFacts, HostPlan, HostRoute, HostSettings, Ipv4Clash, MeshOnHost
 from smeg.model.host_setup.kernel_routing import (
     LOCAL_TABLE,
     MAIN_TABLE,
@@ -34,6 +34,15 @@ from smeg.util.replacing import replace
 
 _EVERYTHING: dict[int, Network] = {4: IPv4Network("0.0.0.0/0"), 6: IPv6Network("::/0")}
 _UNREACHABLE_METRIC = 4_200_000_000
+
+
+class _Overlap(NamedTuple):
+    """A mesh, as it would be with IPv4, whose `network` contains an address or a route of the host."""
+
+    mesh: MeshOnHost
+    network: IPv4Network
+    taken: list[IPv4Network]
+    """The host's networks that a mesh must not contain."""
 
 
 def host_settings(config: Config) -> HostSettings:
@@ -62,7 +71,7 @@ def plan_host(
     """Returns the classified networks of the host, and its desired state. `has_rules` says that a mesh has access rules
     (ACL), and `is_filtered` that the main nftables table (`packet_path.py`) could be loaded. `confined` are the
     addresses of disabled devices."""
-    usable, clashes = without_clashes(meshes, facts)
+    usable, overlaps = without_clashes(meshes, facts)
     layout = Layout(settings, tuple(usable), facts, has_kill_switch, confined)
     forwarding = ForwardingPlan(layout, is_filtered)
 
@@ -87,18 +96,18 @@ def plan_host(
         sysctls=forwarding.sysctls(),
         persistent_sysctls=forwarding.persistent_sysctls(),
         openings=tuple(openings),
-        clashes=clashes,
+        clashes={each.mesh.interface: _clash(each, layout) for each in overlaps},
         exit_override=settings.exit_override,
     )
 
 
-def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[list[MeshOnHost], dict[str, Problem]]:
+def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[list[MeshOnHost], list[_Overlap]]:
     """Turn off IPv4 in each mesh whose network would shadow another network of the host. Returns all meshes, and the
-    problems by interface. A wider route is no clash (longest prefix match). A mesh with an exit node has priority."""
+    overlaps. A wider route is no clash (longest prefix match). A mesh with an exit node has priority."""
     addresses = (IPv4Network(each.ip) for link in facts.links for each in link.addresses if each.version == 4)
     taken = [*facts.ipv4_routes, *addresses]
     result: list[MeshOnHost] = []
-    clashes = {}
+    overlaps = []
     for mesh in sorted(meshes, key=lambda mesh: (not mesh.has_ipv4_exit, mesh.id)):
         if mesh.address is None:
             result.append(_without_ipv4(mesh))
@@ -107,7 +116,7 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
         network = mesh.address.network
         if _contains_any(network, taken):
             shadowed = [each for each in taken if each.prefixlen >= network.prefixlen]
-            clashes[mesh.interface] = ipv4_clash(network, shadowed)
+            overlaps.append(_Overlap(mesh, network, shadowed))
             # The rest of its network must not leave in clear either, unless another mesh has the same one.
             of_other_meshes = [each.address.network for each in result if each.address is not None]
             kept = not_within([network, *mesh.offered_subnets], of_other_meshes)
@@ -119,7 +128,31 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
             mesh = replace(mesh, device_network=last_quarter(network) if mesh.routed_devices else None)
         taken.append(network)
         result.append(mesh)
-    return result, clashes
+    return result, overlaps
+
+
+def _clash(overlap: _Overlap, layout: Layout) -> Ipv4Clash:
+    internet: Literal["blocked", "direct"] | None = None
+    has_other_exit = any(mesh.has_ipv4_exit for mesh in layout.meshes)
+    if overlap.mesh.has_ipv4_exit and layout.ipv4_uses_exit and not has_other_exit:
+        internet = "direct" if layout.settings.exit.or_direct else "blocked"
+    culprit = _describe_culprit(overlap.network, layout)
+    return Ipv4Clash(ipv4_clash(overlap.network, culprit, overlap.taken, internet), internet)
+
+
+def _describe_culprit(network: IPv4Network, layout: Layout) -> str:
+    """An address comes first, because its route is only a consequence."""
+    for link in layout.facts.links:
+        for address in link.addresses:
+            if address.ip in network:
+                return f"its address {address} on {link.name}"
+    for prefix in layout.facts.ipv4_routes:
+        if prefix.subnet_of(network):
+            routes = (each for each in layout.facts.routes if each.prefix == prefix and each.table == MAIN_TABLE)
+            interface = next((each.interface for each in routes if not each.is_own), "")
+            return f"its route to {prefix} through {interface}" if interface else f"its route to {prefix}"
+    other = next(mesh for mesh in layout.meshes if mesh.address is not None and mesh.address.ip in network)
+    return f"the network of its other mesh on {other.interface}"
 
 
 def _without_ipv4(mesh: MeshOnHost) -> MeshOnHost:

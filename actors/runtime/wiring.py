@@ -62,6 +62,7 @@ STATES = frozenset(
         m.HostsReached,
         m.InterfaceApplied,
         m.InterfaceReady,
+        m.Ipv4Checked,
         m.Ipv4MtusChanged,
         m.Ipv4Routed,
         m.IsolationChanged,

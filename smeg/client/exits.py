@@ -27,6 +27,7 @@ from smeg.commands.node import STATUS
 from smeg.commands.values import SHORT_ID_LENGTH, Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem
 from smeg.model.membership.name_resolution import Candidate, NameResolver
+from smeg.problems.routes import IPV4_CLASH
 
 EXIT_CHECK_SECONDS = 20.0
 _CHECK_TIMED_OUT = Problem("exit-no-answer", "the test of the exit node timed out", "allow more time with --timeout")
@@ -107,7 +108,7 @@ def use_exit(
 
 
 def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
-    """Poll the daemon's connectivity check until it passes, or the time is up. Raises `LocalError`."""
+    """Poll the daemon's connectivity check until it passes, cannot pass, or the time is up. Raises `LocalError`."""
     result: ExitTest = {"works": None, "problem": None, "notes": []}
     for _ in poll_for(seconds):
         try:
@@ -116,7 +117,9 @@ def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
             if error.problem.code != "timeout":
                 raise
             result = {"works": False, "problem": problem_row(_CHECK_TIMED_OUT), "notes": []}
-        if result["works"] is not False:
+        problem = result["problem"]
+        is_lasting = problem is not None and problem["code"] == IPV4_CLASH.code
+        if result["works"] is not False or is_lasting:
             break
     return result
 

@@ -4,7 +4,7 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.argument_limits import LONGEST_PAUSE
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, Constraints, MeshName, NoArguments, NodeName, ProblemRow
+from smeg.commands.values import Changed, Constraints, Ipv4Conflict, MeshName, NoArguments, NodeName, ProblemRow
 
 ADVERTISE_TIMEOUT_SECONDS = 45.0
 """The timeout for advertising an exit node or a subnet. The first time, the daemon may have to reload firewalld."""
@@ -22,7 +22,7 @@ class ExitNode(Advertiser):
     """Whether the access rules deny this node the internet through the exit node."""
 
 
-class ExitRow(ExitNode):
+class ExitRow(ExitNode, Ipv4Conflict):
     used: bool
     ipv4: bool
     """Whether the exit node carries IPv4 as well as IPv6."""

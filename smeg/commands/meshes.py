@@ -13,6 +13,7 @@ from smeg.commands.values import (
     Constraints,
     DnsName,
     InMesh,
+    Ipv4Conflict,
     MeshName,
     NoArguments,
     NodeName,
@@ -21,7 +22,7 @@ from smeg.commands.values import (
 )
 
 
-class MeshRow(MeshName, DnsName):
+class MeshRow(MeshName, DnsName, Ipv4Conflict):
     interface: str
     backend: str
     wireguard_version: NotRequired[str | None]

@@ -1,6 +1,6 @@
 """Declares the commands for the daemon as a whole. Those for `viewers` are open to users with read-only access."""
 
-from typing import Annotated, NotRequired, TypedDict
+from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
 from smeg.commands.meshes import MeshRow
@@ -52,6 +52,8 @@ class ExitStatus(TypedDict):
     """Whether this node is set to use any exit node. Then `chosen` has those that it may use now."""
     used: list[str]
     """The names of the exit nodes to which this node routes its internet traffic now."""
+    ipv4: NotRequired[Literal["blocked", "direct"]]
+    """What happens to IPv4 traffic while it cannot use them, because of the problem `ipv4-clash`."""
     paused_until: int | None
     """When this node uses its exit node again after `exit off --for`, in seconds since 1970."""
     exceptions: list[str]

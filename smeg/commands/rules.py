@@ -305,6 +305,8 @@ class AccessVerdict(_Ends):
     """Only if the destination uses userspace networking: whether it does not publish the port."""
     unserved: NotRequired[bool]
     """True if the destination is a service from `name add --served-by`, and the port is not one of its ports."""
+    blocked: NotRequired[str]
+    """Why the connection fails although the rules allow it: one end cannot enforce them, and has closed its tunnels."""
 
 
 class Allowed(AccessVerdict):

@@ -7,7 +7,15 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command
 from smeg.commands.exits import ADVERTISE_TIMEOUT_SECONDS, Advertiser
-from smeg.commands.values import CHANGE_TIMEOUT_SECONDS, Changed, Constraints, MeshName, NodeName, OfflineInMesh
+from smeg.commands.values import (
+    CHANGE_TIMEOUT_SECONDS,
+    Changed,
+    Constraints,
+    Ipv4Conflict,
+    MeshName,
+    NodeName,
+    OfflineInMesh,
+)
 
 NetworkText = Annotated[str, Constraints("subnet", example="192.168.1.0/24")]
 
@@ -61,7 +69,7 @@ class ServiceAddressRow(TypedDict):  # One address that several members serve: `
     providers: list[ProviderRow]
 
 
-class MeshOfShare(MeshName):  # A mesh, with this node's permissions in it.
+class MeshOfShare(MeshName, Ipv4Conflict):  # A mesh, with this node's permissions in it.
     prefix: str
     """The IPv6 network of the mesh."""
     ipv4_network: str

@@ -100,6 +100,11 @@ class ProblemRow(TypedDict):
     """The next step for the user. It may be empty."""
 
 
+class Ipv4Conflict(TypedDict):
+    ipv4_clash: NotRequired[ProblemRow]
+    """The overlap of networks because of which this host uses no IPv4 address, subnet or exit node of the mesh."""
+
+
 def problem_row(problem: Problem) -> ProblemRow:
     return {"code": problem.code, "message": problem.message, "hint": problem.hint}
 

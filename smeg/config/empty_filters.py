@@ -12,7 +12,7 @@ from smeg.config.reading import ParsedFile, read
 from smeg.config.values import AllRoutes
 from smeg.config.variables import MESHES_VARIABLE
 from smeg.errors import LocalError, Problem
-from smeg.problems.routes import EMPTY_ROUTE_FILTER
+from smeg.problems.routes import ALL_OR_NONE, EMPTY_ROUTE_FILTER
 
 _FILTER_KEYS = [key for key in KEYS if key.type is ROUTE_FILTER]
 _AMBIGUOUS = "is an empty list, which could mean all routes or no routes; expected all or none"
@@ -30,7 +30,7 @@ def refuse_empty_filters(config: Config, text: str, source: str) -> None:
         return
     parsed = read(text)
     mistakes = [f"{_origin(mesh, key, parsed, source)}: {_path(mesh, key)}: {_AMBIGUOUS}" for mesh, key in empty]
-    raise LocalError("bad-configuration", "\n".join(mistakes), "write `none` for no routes, or `all` for all routes")
+    raise LocalError("bad-configuration", "\n".join(mistakes), ALL_OR_NONE)
 
 
 def _empty_filters(config: Config) -> Iterator[tuple[str, Key]]:

@@ -79,7 +79,6 @@ def test_the_version_is_printed_without_a_daemon() -> None:
     ("typed", "command", "arguments"),
     [
         (["new-mesh", "paris", "--ipv4", "none"], "new-mesh", {"name": "paris"}),
-        (["leave-mesh", "par"], "leave-mesh", {"mesh": "par"}),
         (["list-meshes"], "list-meshes", {}),
         (["members", "paris"], "members", {"mesh": "paris"}),
         (["members", "paris", "--state", "pruned"], "members", {"mesh": "paris", "state": ["pruned"]}),
@@ -187,7 +186,7 @@ def test_a_user_at_a_terminal_can_stop_the_removal_of_the_last_admin(daemon: Can
         os.close(terminal)
     assert b"the only admin" in warning
     assert (leaving.returncode != 0) is stopped
-    assert (daemon.asked[-1].name != "leave-mesh") is stopped
+    assert all(each.name != "leave-mesh" for each in daemon.asked) is stopped
 
 
 @pytest.mark.parametrize("typed", ["leave-mesh paris", "evict paris lyon --yes"])

@@ -212,3 +212,26 @@ def test_why_blames_no_member_for_a_public_name_that_cannot_be_looked_up(
     said = run(daemon, "why", "www.example.org").stderr
     assert blamed in said
     assert "member" not in said
+
+
+@pytest.mark.parametrize(
+    ("setting", "mesh_of_exit", "is_blocked"),
+    [
+        ({"uses": True}, "home", True),
+        ({"paused_until": 1_900_000_000}, "home", True),
+        ({"uses": True}, "work", False),
+        ({"uses": True, "uses_exits": [ROME]}, "work", True),
+        ({"uses": True, "or_direct": True}, "home", False),
+        ({}, "home", False),
+    ],
+)
+def test_leaving_the_mesh_of_the_last_exit_node_warns_of_the_kill_switch(
+    daemon: CannedDaemon, setting: dict, mesh_of_exit: str, is_blocked: bool
+) -> None:
+    home, work = {"id": "h" * 26, "name": "home"}, {"id": "w" * 26, "name": "work"}
+    exits = {"exits": [{"node": OSLO, "mesh": mesh_of_exit}], "uses_exits": [OSLO], "meshes": [home, work]}
+    daemon.answers |= {"leave-mesh": {"mesh": home}, "exits": exits | setting}
+    done = run(daemon, "leave-mesh", "ho")
+    assert [each.arguments for each in daemon.asked if each.name == "leave-mesh"] == [{"mesh": "ho"}]
+    assert (done.exit_code, "kill switch" in done.stderr) == (0, is_blocked)
+    assert ("`smeg-cli exit off`" in done.stderr) is is_blocked

@@ -159,3 +159,11 @@ def test_the_expiry_of_a_device_outlasts_its_counters_on_a_narrow_terminal(daemo
     daemon.answers["list-devices"] = {"devices": [{**device, "expires": 4_000_000_000, "received": 2560, "sent": 2460}]}
     assert "SENT" in on_terminal(daemon, "device list paris", 200)
     assert "EXPIRES" in on_terminal(daemon, "device list paris", 80)
+
+
+def test_why_does_not_call_a_connection_allowed_that_a_closed_host_blocks(daemon: CannedDaemon) -> None:
+    verdict = {"from": "staff", "to": "nas", "allowed": True, "version": 1, "line": 3, "services": "80"}
+    daemon.answers["why"] = verdict | {"blocked": "nas has no tunnels to non-admins"}
+    said = run(daemon, "why", "staff", "nas").stdout
+    assert said.startswith("blocked: staff to nas, because nas has no tunnels to non-admins\n")
+    assert ("line 3" in said, "reaches" in said) == (True, False)

@@ -296,7 +296,7 @@ def test_a_subnet_in_two_meshes_is_reported_unless_one_router_shares_it(routers)
         policy = RoutePolicy(behind=frozenset([LAN]), shares=(Share(IPv4Network("192.168.1.0/24"), meshes),))
         world.add(f"gate-{meshes}", meshes, policy, grant(prefixes=(str(LAN), "::ffff:192.168.1.0/120")))
     world.settle()
-    notes = list(duplicate_subnet_notes(views(world, own).values(), own.key, RoutePolicy(), None))
+    notes = list(duplicate_subnet_notes(views(world, own).values(), own.key, RoutePolicy()))
     assert len(notes) == (2 if len(routers) == 2 else 0)
     for note, address in zip(notes, ("192.168.1.20", "2001:db8:1::7"), strict=False):
         used = walk(why(world, "one", address))[0][0]

@@ -144,6 +144,21 @@ def test_a_wifi_inside_the_network_of_the_mesh_gets_nothing_for_subnets_or_membe
     assert "No route to host" in route_to(member)
     assert "dev wifi" in route_to(f"{wifi}.1")
     assert laptop.pings(PRINTER[1])
+    for address in (PRINTER[0], member):
+        assert f"{wifi}.77/24 on wifi" in laptop.call("why", destination=address)["problem"]
+    assert laptop.call("why", destination=f"{wifi}.1")["problem"].startswith("this host uses its own route")
+
+    laptop.ask_in_process("grant", "home", "router", "--exit")
+    wait_for("the permission arrives", lambda: hotel.router.call("exits")["meshes"][0]["may_offer"], 20)
+    hotel.router.ask_in_process("exit", "offer")
+    wait_for("the exit node is known", lambda: laptop.call("exits")["exits"], 20)
+    for options, effect in (((), "the kill switch blocks it"), (("--or-direct",), "it leaves directly")):
+        used = laptop.cli_in_process("exit", "use", *options, check=False)
+        assert effect in used.stderr
+        assert effect in laptop.call("why", destination="192.0.2.99")["problem"]
+
+    run(laptop.host, "ip link delete wifi")
+    wait_for("the mark is gone", lambda: "ipv4_clash" not in laptop.call("status")["meshes"][0], 20)
 
 
 def test_an_open_flow_does_not_leak_while_the_routing_rules_are_deleted(hotel):

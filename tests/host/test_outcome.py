@@ -54,6 +54,8 @@ def test_a_service_address_needs_nftables_and_the_mesh_address_but_no_forwarding
 def test_a_clash_withdraws_what_needs_ipv4() -> None:
     case = OFFERING.with_facts(ipv4_routes=(IPv4Network("10.7.3.0/24"),))
     assert judged(outcome(case)) == ({LAN_6}, {DEFAULT_ROUTE, mapped(LAN)}, {"ipv4-clash"})
+    ((published, _),) = outcome(case).offers
+    assert "10.7.3.0" not in published.reason, "the host's own networks are private"
 
 
 def test_an_exit_waits_for_its_dns_server_and_fails_with_it() -> None:

@@ -14,8 +14,8 @@ from actors.host.meshes import HostMeshes
 from actors.host.packet_path import EXIT_CHAINS
 from smeg import messages as m
 from smeg.model.host_setup.forwarding import Mode
-from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan, HostSettings
-from smeg.model.host_setup.kernel_routing import MAIN_TABLE, METRIC
+from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan, HostSettings, MeshOnHost
+from smeg.model.host_setup.kernel_routing import MAIN_TABLE, METRIC, ListedRoute
 from smeg.model.host_setup.nft_text import KILL_SWITCH_CHAIN
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import LocalShares
@@ -87,7 +87,44 @@ def test_only_an_address_or_a_narrow_route_inside_the_mesh_is_a_clash(address: s
     facts = HostFacts((HostLink("wan", (ip_interface(address),)),), ipv4_routes=(IPv4Network(route),))
     plan = Case(meshes=(HOME, WORK), facts=facts).plan()
     assert set(plan.addresses) == ({"smeg-work"} if clashes else {"smeg-home", "smeg-work"})
-    assert ["10.7.0.0/16" in each.message for each in plan.clashes.values()] == [True] * clashes
+    assert ["10.7.0.0/16" in each.problem.message for each in plan.clashes.values()] == [True] * clashes
+
+
+WIFI = HostLink("wlan0", (ip_interface("10.7.250.77/24"),))
+INNER = IPv4Network("10.7.3.0/24")
+
+
+@pytest.mark.parametrize(
+    ("facts", "other", "culprit"),
+    [
+        (HostFacts((WIFI,), ipv4_routes=(WIFI.addresses[0].network,)), WORK, "its address 10.7.250.77/24 on wlan0"),
+        (HostFacts(ipv4_routes=(INNER,), routes=(ListedRoute(INNER, "tun0"),)), WORK, f"to {INNER} through tun0"),
+        (HostFacts(), replace(WORK, address=HOME.address), "other mesh on smeg-home"),
+    ],
+)
+def test_a_clash_names_its_cause(facts: HostFacts, other: MeshOnHost, culprit: str) -> None:
+    (clash,) = Case(meshes=(HOME, other), facts=facts).plan().clashes.values()
+    assert culprit in clash.problem.message
+    assert clash.problem.hint.startswith("leave that network")
+
+
+@pytest.mark.parametrize(
+    ("setting", "has_other_exit", "internet"),
+    [
+        (ExitOverride(use=True), False, "blocked"),
+        (ExitOverride(use=True, or_direct=True), False, "direct"),
+        (ExitOverride(use=True), True, None),
+        (ExitOverride(), False, None),
+    ],
+)
+def test_a_clash_says_where_ipv4_goes_instead_of_the_exit_node(
+    setting: ExitOverride, has_other_exit: bool, internet: str | None
+) -> None:
+    meshes = replace(HOME, has_ipv4_exit=True), replace(WORK, has_ipv4_exit=has_other_exit)
+    (clash,) = Case(setting, meshes=meshes, facts=HostFacts((WIFI,))).plan().clashes.values()
+    assert clash.internet == internet
+    assert ("kill switch blocks" in clash.problem.message) is (internet == "blocked")
+    assert ("leaves directly" in clash.problem.message) is (internet == "direct")
 
 
 def test_of_two_meshes_with_one_network_the_one_with_an_exit_has_ipv4() -> None:

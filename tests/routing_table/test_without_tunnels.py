@@ -1,8 +1,15 @@
 """A node that has no tunnels in a mesh attracts no traffic from or for that mesh, so that others take over."""
 
+import pytest
+
+from actors.control.reports.access.rules import RulesReport
 from smeg.documents.addresses import overlay_prefix
+from smeg.documents.certificates import AdminCertificate
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.settings.enforced_rules import LABEL, encode_report
+from smeg.util.replacing import replace
+from tests.control.route_views import views
+from tests.helpers.builders import WALL
 from tests.routing_table.offering_gate import GATE, MAY, USER, check, notes, reached, working
 from tests.routing_table.routed_meshes import BRIDGE, Daemon, Meshes, annex
 
@@ -10,7 +17,7 @@ from tests.routing_table.routed_meshes import BRIDGE, Daemon, Meshes, annex
 def report(world: Meshes, daemon: Daemon, mesh: str, has_tunnels: bool) -> None:
     body = encode_report(0, "nft is not installed", has_tunnels)
     published = world.annexes[world[mesh].id]
-    published[daemon.key] = {**published[daemon.key], LABEL: annex(world[mesh].id, daemon.key, LABEL, body)}
+    published[daemon.key] = {**published.get(daemon.key, {}), LABEL: annex(world[mesh].id, daemon.key, LABEL, body)}
     world.wait()
     world.wait(60.0)
 
@@ -45,3 +52,32 @@ def test_no_exit_node_is_used_in_a_mesh_without_tunnels() -> None:
     assert DEFAULT_ROUTE in user.vias(world["a"])
     report(world, user, "a", has_tunnels=False)
     assert DEFAULT_ROUTE not in user.vias(world["a"])
+
+
+@pytest.mark.parametrize("asked", ["nas", "staff"])
+def test_why_knows_that_a_closed_member_exchanges_nothing_with_non_admins(asked: str) -> None:
+    world = Meshes("a")
+    nas, _, boss = (world.add(label, "a") for label in ("nas", "staff", "boss"))
+    world.settle()
+    report(world, nas, "a", has_tunnels=False)
+    (view,) = views(world, world.daemons[asked]).values()
+    admins = (AdminCertificate(world["a"].admin, b"", boss.key, 2, MAY),)
+    view.snapshot = replace(view.snapshot, authority=replace(view.snapshot.authority, admins=admins))
+    answers = RulesReport(view, {}, WALL)
+
+    name = "this host" if asked == "nas" else "nas"
+    for ends in (("staff", "nas"), ("nas", "staff")):
+        assert answers.why(*ends, "80")["blocked"].startswith(f"{name} has no tunnels to non-admins")
+    for ends in (("boss", "nas"), ("nas", "boss"), ("staff", "boss"), ("nas", "nas")):
+        assert "blocked" not in answers.why(*ends, "80")
+
+
+def test_why_doubts_its_verdict_for_a_member_that_filters_by_another_table() -> None:
+    world = Meshes("a")
+    nas, staff = (world.add(label, "a") for label in ("nas", "staff"))
+    world.set_rules("a", "allow: [{from: all}]")
+    world.settle()
+    report(world, nas, "a", has_tunnels=True)
+    (view,) = views(world, staff).values()
+    (note,) = RulesReport(view, {}, WALL).why("staff", "nas", "80")["notes"]
+    assert note.startswith("nas may block this")

@@ -60,9 +60,13 @@ class ExitChecker:
 
     def _test(self, done: Callable[[ExitTest], None]) -> None:
         in_use = [(view, key) for view in self._cache.meshes.values() for key in self._exits_in_use(view)]
-        ipv4_exits = [node_id(key) for view, key in in_use if ipv4.LABEL in view.facts.annexes.get(key, {})]
+        with_ipv4 = [(view, key) for view, key in in_use if ipv4.LABEL in view.facts.annexes.get(key, {})]
+        ipv4_exits = [node_id(key) for view, key in with_ipv4 if view.ipv4_clash is None]
+        clashes = [view.ipv4_clash for view, _ in with_ipv4 if view.ipv4_clash is not None]
         result = self._result_without_probe(in_use, ipv4_exits)
-        if result is not None:
+        if clashes and not ipv4_exits:
+            done(_failure(clashes[0].problem))
+        elif result is not None:
             done(result)
         elif self._probe_slots.acquire(blocking=False):
             # An IPv6-only exit node answers no DNS queries. If one is in use, an IPv6 probe might go to it.

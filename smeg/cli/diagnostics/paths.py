@@ -153,11 +153,16 @@ def show_allowed(result: Allowed) -> None:
         reason = f"by line {result['line']} of the rules: {sanitise(result['rule'])}"
     else:
         reason = "because no rule allows it"
-    print_labelled(label, f"{pair}, {reason}", colour)
+    blocked = result.get("blocked") if result["allowed"] else None
+    if blocked:
+        print_labelled("blocked", f"{pair}, because {sanitise(blocked)}", "red")
+        print_labelled("note", f"otherwise it is allowed, {reason}", "cyan")
+    else:
+        print_labelled(label, f"{pair}, {reason}", colour)
     for note in result["notes"]:
         print_labelled("note", note, "cyan")
     is_limited = has_rules or result["services"] != "everything"  # A guest is, even without rules.
-    if is_limited and not result.get("unserved"):
+    if is_limited and not result.get("unserved") and not blocked:
         print_labelled("note", f"{result['from']} reaches {result['services']} there", "cyan")
 
 
@@ -168,7 +173,7 @@ def _show_port_test(result: PortProbeResult) -> None:
         outcome = f"{each['result']}: {each['error']}" if each["error"] else each["result"]
         colour = "green" if outcome == "answers" else "red"
         print_labelled("tried", f"TCP port {each['port']} at {each['address']}: {outcome}", colour)
-    if result["problem"]:
+    if result["problem"] not in ("", result.get("blocked")):
         print_labelled("path", result["problem"], "yellow")
     if result["hint"]:
         print_labelled("hint", result["hint"], "cyan")

@@ -10,7 +10,9 @@ from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.ipv4 import own_ipv4
+from smeg.commands.exits import EXITS, ExitList
 from smeg.commands.meshes import ACCEPT_LOSS, LEAVE_MESH, LIST_MESHES, AcceptedLoss, JoinedMesh, LeftMesh, MeshList
+from smeg.errors import SmegError
 
 
 @click.command("list-meshes")
@@ -44,13 +46,38 @@ def leave_mesh(settings: CliSettings, mesh: str, yes: bool) -> None:
     key of the mesh, that key stays on disk, and the command prints where.
     """
     warn_of_losses(settings, mesh, node=None, yes=yes)
-    settings.show(settings.ask(LEAVE_MESH({"mesh": mesh})), lambda result: _show_left(mesh, result))
+    left = settings.ask(LEAVE_MESH({"mesh": mesh}))
+    settings.show(left, lambda result: _show_left(mesh, result))
+    _warn_of_kill_switch(settings, left)
 
 
 def _show_left(mesh: str, result: LeftMesh) -> None:
     report("done", f"left {mesh}")
     if result.get("keys"):
         report("keys", f"its root and admin keys are still in {result['keys']}; anyone with them controls the mesh")
+
+
+def _warn_of_kill_switch(settings: CliSettings, left: LeftMesh) -> None:
+    """The choice of an exit node outlives its mesh, so that no traffic leaves directly by surprise."""
+    try:
+        exits = settings.ask(EXITS({}))
+    except SmegError as error:
+        # The node has left all the same, so the command has not failed.
+        report("warning", f"cannot tell whether the kill switch blocks internet traffic: {error.problem.message}")
+        return
+    is_set = exits["uses"] or exits["paused_until"]
+    if not is_set or exits["or_direct"] or _has_exit_elsewhere(exits, left):
+        return
+    effect = "blocks internet traffic" if exits["uses"] else "will block internet traffic when the pause ends"
+    report("warning", f"this host is still set to use an exit node, and has none left, so the kill switch {effect}")
+    report("hint", "to use the internet directly, run `smeg-cli exit off`")
+
+
+def _has_exit_elsewhere(exits: ExitList, left: LeftMesh) -> bool:
+    """The daemon may still list the mesh that it has just left. During a pause, it lists no exit node as chosen."""
+    meshes = {each["name"] for each in exits["meshes"] if each["id"] != left["mesh"]["id"]}
+    remaining = [row["node"] for row in exits["exits"] if row["mesh"] in meshes]
+    return bool(remaining) if exits["paused_until"] else any(node in exits["uses_exits"] for node in remaining)
 
 
 @click.command("accept-loss")

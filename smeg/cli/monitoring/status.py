@@ -29,6 +29,7 @@ from smeg.errors import LocalError
 
 _DEFAULT_ROUTE = "::/0"
 _ADDRESS_FIELDS = {"dns": "dns_name", "ipv4": "ipv4", "ipv6": "address"}
+_WITHOUT_IPV4 = {"blocked": " (only IPv6; IPv4 is blocked)", "direct": " (only IPv6; IPv4 leaves directly)"}
 _MESH_COLUMNS: dict[str, Cell[MeshRow]] = {
     "NAME": "name",
     "ID": lambda row: short_id(row, "id"),
@@ -153,7 +154,8 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
         yield "mesh", name if state == "active" else f"{name} ({state})"
         for label, field in _ADDRESS_FIELDS.items():
             if row.get(field):
-                yield label, cell_text(row, field)
+                is_unused = field == "ipv4" and row.get("ipv4_clash")
+                yield label, cell_text(row, field) + (" (not in use)" if is_unused else "")
         if row["members"]:
             yield "online", _online_text(row)
         if is_terminal and row["admins"]:
@@ -205,7 +207,8 @@ def _exit_text(exit_: ExitStatus | None) -> str:
     if exit_["paused_until"]:
         return f"paused until {local_time(exit_['paused_until'])}"
     if exit_["used"]:
-        return ", ".join(exit_["used"])
+        remark = _WITHOUT_IPV4[exit_["ipv4"]] if "ipv4" in exit_ else ""
+        return ", ".join(exit_["used"]) + remark
     names = ", ".join(exit_["chosen"])
     if names and exit_["uses_any"]:
         return f"none is available; set to use any allowed exit node (now {names})"

@@ -42,9 +42,9 @@ def list_(settings: CliSettings) -> None:
 def _show_exits(result: ExitList) -> None:
     chosen = set(result["uses_exits"])
 
-    def line(row: ExitNode, remark: str, is_used: bool = False) -> list[str]:
-        if is_used:
-            usage = "in use"
+    def line(row: ExitNode, remark: str, use: str = "") -> list[str]:
+        if use:
+            usage = use
         elif row["denied"]:
             usage = "not allowed"
         elif row["node"] in chosen and row["state"] != "pruned":
@@ -54,7 +54,16 @@ def _show_exits(result: ExitList) -> None:
         state = "this machine" if row["state"] == "self" else TERMINAL_STATE_NAMES.get(row["state"], row["state"])
         return [row["name"], row["mesh"], state, usage, remark]
 
-    lines = [line(row, "" if row["ipv4"] else "carries only IPv6", is_used=row["used"]) for row in result["exits"]]
+    lines = []
+    clashes = {}
+    for row in result["exits"]:
+        use = "in use"
+        remark = "" if row["ipv4"] else "carries only IPv6"
+        if "ipv4_clash" in row:
+            clashes[row["mesh"]] = row["ipv4_clash"]
+            use = "in use for IPv6"
+            remark = "carries no IPv4 for this host"
+        lines.append(line(row, remark, use if row["used"] else ""))
     lines += [line(row, f"not available: {row['reason']}") for row in result["withheld"]]
     if lines:
         show_table(("EXIT", "MESH", "STATE", "USE", "REMARK"), sorted(lines), optional=("MESH",))
@@ -66,6 +75,8 @@ def _show_exits(result: ExitList) -> None:
     else:
         report("note", "no other member is an exit node; to set one up, run `smeg-cli exit offer` on that machine")
 
+    for clash in clashes.values():
+        report_with_hint("note", clash)
     _show_exceptions(result["exceptions"])
     if result["offers"]:
         report("note", "this machine is set to be an exit node")

@@ -144,6 +144,10 @@ def _show_shares(result: ShareList) -> None:
         click.echo()
     if services:
         _show_services(services)
+    for mesh in result["meshes"]:
+        if clash := mesh.get("ipv4_clash"):
+            report("note", f"{mesh['name']}: {clash['message']}")
+            report("hint", clash["hint"])
 
 
 def _show_services(services: Sequence[ServiceAddressRow]) -> None:
@@ -192,7 +196,8 @@ def _show_subnets(result: ShareList) -> None:
         if impairment := row.get("impairment"):
             report("note", f"{row['name']} is only a last resort for {row['network']} in {row['mesh']}: {impairment}")
         if row["declined"]:
-            report("note", f"this node ignores {row['network']} in {row['mesh']}, because of importRoutes")
+            but = f", but reaches it at the mapped subnet {row['range']}" if row["used"] else ""
+            report("note", f"this node ignores {row['network']} in {row['mesh']}, because of importRoutes{but}")
     for each in result["withheld"]:
         offer = f"{each['network']} in {each['mesh']}"
         report("note", f"{each['name']} does not offer {offer} at the moment: {each['reason']}")

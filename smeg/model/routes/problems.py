@@ -5,6 +5,7 @@ A *site* is a name that tells equal subnets at different locations apart. A *map
 
 from collections.abc import Collection, Iterable
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
+from typing import Literal
 
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
@@ -68,9 +69,18 @@ def duplicate_mesh_name(name: str, mesh: str) -> Problem:
     return routes.MESH_NAME_AMBIGUOUS.problem(message, mesh=mesh)
 
 
-def ipv4_clash(mesh: IPv4Network, taken: Collection[IPv4Network]) -> Problem:
-    message = f"this host has no mesh IPv4 address, because one of its networks overlaps {mesh}"
+def ipv4_clash(
+    mesh: IPv4Network, culprit: str, taken: Collection[IPv4Network], internet: Literal["blocked", "direct"] | None
+) -> Problem:
+    """`culprit` names the host's address or route in `mesh`. `internet` is the fate of the exit node's IPv4."""
+    cause = f"this host has no IPv4 in the mesh, because {culprit} overlaps the mesh's {mesh}"
+    message = f"{cause}; members' IPv4 addresses and shared IPv4 subnets are unreachable"
     free = free_mesh_network(taken) or "RANGE"
+    if internet == "blocked":
+        message += "; IPv4 cannot use the exit node, so the kill switch blocks it"
+        return routes.IPV4_CLASH.problem(message, "blocked", free=free)
+    if internet == "direct":
+        message += "; IPv4 cannot use the exit node, so it leaves directly"
     return routes.IPV4_CLASH.problem(message, free=free)
 
 

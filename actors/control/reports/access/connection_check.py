@@ -24,6 +24,7 @@ from smeg.errors import LocalError
 from smeg.model.membership.annex_table import Annexes
 from smeg.model.membership.name_resolution import ambiguous_name_error, canonical, suggestion
 from smeg.model.membership.published_ports import published_ports
+from smeg.model.settings.enforced_rules import read_report
 from smeg.model.settings.owners import NAMED, owner_of
 from smeg.model.settings.reaches import ReachItem
 from smeg.model.settings.service_addresses import ServiceAddress
@@ -43,7 +44,9 @@ class ConnectionCheck:
         expired: frozenset[str] = frozenset(),
         annexes: Annexes | None = None,
         service_addresses: Iterable[ServiceAddress] = (),
+        why_no_connection: Callable[[Entity, Entity], str] = lambda _source, _destination: "",
     ) -> None:
+        self._why_no_connection = why_no_connection
         self._service_addresses = {each.name: each for each in service_addresses}
         self._annexes = annexes or {}
         self._expired = expired  # Ids of entities.
@@ -78,6 +81,8 @@ class ConnectionCheck:
         if reason := self._why_unserved(receiver.entity, services, port):
             return {**response, "allowed": False, "line": None, "rule": "", "reason": reason, "unserved": True}
 
+        if verdict.allowed:
+            self._add_faults(response, sender.entity, receiver.entity)
         if verdict.lacks_reach:
             response["notes"].append(self._remedy_for_guest(sender.entity, receiver, destination_name, port))
         elif self._signed.text is None and not verdict.allowed and not verdict.reason:
@@ -89,6 +94,17 @@ class ConnectionCheck:
             note = f"{receiver.entity.name} uses userspace networking, and {port} is not among its published TCP ports"
             response["notes"].append(note)
         return response
+
+    def _add_faults(self, response: AccessVerdict, source: Entity, destination: Entity) -> None:
+        """A member that cannot load the rules does not filter by them."""
+        if reason := self._why_no_connection(source, destination):
+            response["blocked"] = reason
+        elif destination.kind is Kind.MEMBER and destination.via and self._signed.text is not None:
+            report = read_report(self._annexes.get(min(destination.via), {}))
+            # It keeps its tunnels under a deny-all table or under earlier rules, and does not report which.
+            if report.problem and report.has_tunnels:
+                note = f"{destination.name} may block this, because it cannot load these rules: {report.problem}"
+                response["notes"].append(note)
 
     def _remedy_for_guest(self, guest: Entity, receiver: Side, destination: str, port: str) -> str:
         owner = owner_of(guest.tags)

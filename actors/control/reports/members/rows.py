@@ -70,6 +70,7 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
         **(names.at(member.address) if member is not None else DnsName()),
         "address": view.address,
         "ipv4": str(ipv4) if ipv4 is not None else None,
+        **view.ipv4_conflict,
         "role": member.role.value if member is not None else "",
         "role_reason": _role_reason(view, member, own) if member is not None else "",
         "via": via,

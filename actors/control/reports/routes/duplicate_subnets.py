@@ -1,6 +1,6 @@
 """Reports the subnets that members share in two meshes of this node, because its real addresses reach only one."""
 
-from collections.abc import Collection, Container, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from ipaddress import IPv4Network
 
 from actors.control.reports.routes.shares import ipv6_shares
@@ -17,16 +17,13 @@ from smeg.util.notation import first_few
 _Routers = Mapping[Network, set[NodeKey]]
 
 
-def duplicate_subnet_notes(
-    views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, with_ipv4: Container[str] | None
-) -> Iterator[Problem]:
-    """`with_ipv4`: the ids of the meshes whose IPv4 routes this host has, or None for all."""
+def duplicate_subnet_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> Iterator[Problem]:
     if len(views) < 2:
         return
     by_subnet: dict[Network, list[tuple[MeshView, set[NodeKey]]]] = {}
     for view in sorted(views, key=lambda view: view.id):
         for subnet, routers in _routers(view).items():
-            is_routable = subnet.version == 6 or with_ipv4 is None or view.id in with_ipv4
+            is_routable = subnet.version == 6 or view.ipv4_clash is None
             if is_routable and policy.of(view.id, view.name).imports.permits(subnet):
                 by_subnet.setdefault(subnet, []).append((view, routers))
 

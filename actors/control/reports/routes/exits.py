@@ -54,13 +54,17 @@ def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) 
     """None if this node is not set to use an exit node."""
     if not policy.uses_exit and not policy.paused_until:
         return None
-    return {
+    status: ExitStatus = {
         "chosen": sorted({name for view in views for name in chosen_exit_names(view, own, policy)}),
         "uses_any": not any(policy.of(view.id, view.name).exit for view in views),
         "used": sorted({view.display_name(key) for view in views for key in exits_in_use(view)}),
         "paused_until": policy.paused_until or None,
         "exceptions": policy.exit_exceptions.texts(),
     }
+    for view in views:
+        if view.ipv4_clash is not None and view.ipv4_clash.internet is not None:
+            status["ipv4"] = view.ipv4_clash.internet
+    return status
 
 
 def exit_nodes(view: MeshView) -> list[NodeKey]:
@@ -106,6 +110,7 @@ def _exit_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow
                 "denied": key in denied,
                 "used": key in used,
                 "ipv4": ipv4.LABEL in view.facts.annexes[key],
+                **view.ipv4_conflict,
                 "uses": _upstreams_of(key, chains),
             }
 

@@ -14,7 +14,7 @@ from actors.control.reports.shared.path_history import PathHistory
 from smeg import messages as m
 from smeg.commands.exits import Advertiser
 from smeg.commands.members import MemberState
-from smeg.commands.values import SHORT_ID_LENGTH, MeshName, NodeName
+from smeg.commands.values import SHORT_ID_LENGTH, Ipv4Conflict, MeshName, NodeName, problem_row
 from smeg.crdt.admins import admin_members
 from smeg.crdt.former_members import FormerMembers
 from smeg.crdt.inventory import Inventory
@@ -24,6 +24,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, Member, Route
 from smeg.errors import Problem
+from smeg.model.host_setup.host_plan import Ipv4Clash
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.shares import Share
@@ -77,6 +78,8 @@ class MeshView(Struct):
     """Which of the monitored members have the same digest as this node."""
     advertisements: m.AdvertisementsChanged | None = None
     routes: m.RoutesChanged | None = None
+    ipv4_clash: Ipv4Clash | None = None
+    """While there is one, the host has neither the IPv4 address nor the IPv4 routes in `routes`."""
     plan: InterfaceState | None = None
     """The configuration that was last applied to the WireGuard interface."""
     occupied_port: int = 0
@@ -153,6 +156,8 @@ class MeshView(Struct):
                 self.advertisements = message
             case m.RoutesChanged():
                 self.routes = message
+            case m.Ipv4Checked():
+                self.ipv4_clash = message.clash
             case m.RoleReason():
                 self.role_reason = message.why
                 self.unpublished_endpoints = message.unpublished_endpoints
@@ -343,6 +348,10 @@ class MeshView(Struct):
     def record_name(self, key: NodeKey) -> str:
         """The name in a member's own record. Empty if the node is not a member."""
         return self.table[key].record.name if key in self.table else ""
+
+    @property
+    def ipv4_conflict(self) -> Ipv4Conflict:
+        return {"ipv4_clash": problem_row(self.ipv4_clash.problem)} if self.ipv4_clash is not None else {}
 
     @property
     def admin_nodes(self) -> frozenset[NodeKey]:

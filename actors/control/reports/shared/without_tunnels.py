@@ -1,6 +1,7 @@
 """Explains members that report that they have given up tunnels, because they cannot enforce the access rules (ACL)."""
 
 from actors.control.reports.shared.mesh_view import MeshView
+from smeg.acl.entities import Entity, Kind
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.settings.enforced_rules import read_report
@@ -16,15 +17,32 @@ def lacks_tunnels(view: MeshView, member: NodeKey) -> bool:
 def why_no_tunnel(view: MeshView, own: NodeKey, member: NodeKey) -> str:
     """Empty unless one of the two ends has given up its tunnel to the other."""
     for end, other in ((own, member), (member, own)):
-        if not lacks_tunnels(view, end):
-            continue
-        report = read_report(view.facts.annexes[end])
-        if report.admits_admins and other in view.admin_nodes:
-            continue
-        name = "this host" if end == own else view.display_name(end)
-        tunnels = "no tunnels to non-admins" if report.admits_admins else "no tunnels"
-        return f"{name} has {tunnels} in {view.name}, because it cannot enforce access rules: {report.problem}"
+        if reason := _why_closed(view, own, end, to_admin=other in view.admin_nodes):
+            return reason
     return ""
+
+
+def why_no_connection(view: MeshView, source: Entity, destination: Entity) -> str:
+    """Empty unless one end is a member that has given up its tunnels. A member's `via` is its own key."""
+    for end, other in ((destination, source), (source, destination)):
+        is_member = end.kind is Kind.MEMBER and bool(end.via)
+        needs_tunnel = bool(other.via - end.via)
+        # Only an admin's own addresses stay allowed, and not those of its devices and subnets.
+        to_admin = other.kind is Kind.MEMBER and all(key in view.admin_nodes for key in other.via)
+        if is_member and needs_tunnel and (reason := _why_closed(view, view.own, min(end.via), to_admin)):
+            return reason
+    return ""
+
+
+def _why_closed(view: MeshView, own: NodeKey | None, member: NodeKey, to_admin: bool) -> str:
+    if not lacks_tunnels(view, member):
+        return ""
+    report = read_report(view.facts.annexes[member])
+    if report.admits_admins and to_admin:
+        return ""
+    name = "this host" if member == own else view.display_name(member)
+    tunnels = "no tunnels to non-admins" if report.admits_admins else "no tunnels"
+    return f"{name} has {tunnels} in {view.name}, because it cannot enforce access rules: {report.problem}"
 
 
 def notes_on_missing_tunnels(view: MeshView, own: NodeKey) -> list[Problem]:

@@ -65,7 +65,7 @@ def _why_unused(routes: RouteReports, router: SubnetRouter, to: Address) -> str:
         return CLOSED_TO_GUEST
     if router.is_pruned:
         return pruned_reason(view, router.node)
-    if not routes.policy.of(view.id, view.name).imports.permits(router.prefix_with(to)):
+    if router.is_declined(router.prefix_with(to), routes.policy):
         return "importRoutes of this node declines it"
     return "there is no usable route to it now"
 

@@ -10,6 +10,8 @@ from actors.control.reports.shared.mesh_view import MeshView
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.host_setup.kernel_routing import Address, Network
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.util.prefixes import is_within
 
 
 class SubnetRouter(Struct, frozen=True):
@@ -35,6 +37,11 @@ class SubnetRouter(Struct, frozen=True):
         routes = self.view.routes.ipv4 if self.view.routes is not None else ()
         return any(route.via == self.node and unmapped(route.prefix) == self.mapped for route in routes)
 
+    def is_declined(self, prefix: Network, policy: RoutePolicy) -> bool:
+        """Whether `importRoutes` declines the real or the mapped subnet. It has no say inside the mesh's network."""
+        is_in_mesh = is_within(prefix, [self.view.facts.network])
+        return not is_in_mesh and not policy.of(self.view.id, self.view.name).imports.permits(prefix)
+
     def prefix_with(self, address: Address) -> Network:
         return self.mapped if self.mapped is not None and address in self.mapped else self.network
 
@@ -53,11 +60,13 @@ def subnet_routers_for(views: Iterable[MeshView], address: Address) -> list[Subn
     return sorted(found, key=lambda each: (-each.prefix_with(address).prefixlen, each.site, each.is_pruned))
 
 
-def mapped_subnet_notes(routers: Iterable[SubnetRouter], address: Address) -> list[str]:
-    """For each site whose subnet contains the address, a note with the corresponding mapped address."""
+def mapped_subnet_notes(routers: Iterable[SubnetRouter], address: Address, policy: RoutePolicy) -> list[str]:
+    """For each site whose subnet contains the address, a note with the mapped address, if this host may use that."""
     notes: dict[Network, str] = {}
     for each in routers:
-        if each.mapped is not None and address not in each.mapped:
+        if each.mapped is None or address in each.mapped:
+            continue
+        if each.view.ipv4_clash is None and not each.is_declined(each.mapped, policy):
             alias = _translate(address, each.mapped)
             note = f"{alias} in the mapped subnet {each.mapped} translates to {address} behind {each.name}"
             if each.is_pruned:

@@ -35,6 +35,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import ALL_IPV4, unmapped
+from smeg.model.host_setup.host_plan import Ipv4Clash
 from smeg.model.host_setup.kernel_routing import Address, Network
 from smeg.model.routes.candidate_routes import CandidateRoute
 from smeg.model.routes.exit_choice import USER_PREFIX
@@ -69,6 +70,8 @@ class Tracer:
         if to.is_multicast or to == _BROADCAST:
             problem = "a mesh carries neither multicast nor broadcast, so mDNS and other LAN discovery do not cross it"
             return {**_empty_trace(str(to)), "reached": False, "problem": problem}
+        if isinstance(to, IPv4Address) and (clash := self._clash_at(to)):
+            return self._with_nat_notes(self._trace_clash(clash, to), to)
         if report := service_at(self._views.values(), self._own, to):
             return self._with_notes(self._trace_service(report), to)
         if network := self._excepted_network(to):
@@ -82,13 +85,35 @@ class Tracer:
 
         trace = self._with_notes(self._trace_ipv6(to), to)
         if ":" not in text:  # A name stands for both of its host's addresses.
-            trace["addresses"] += map(str, self._ipv4_of_same_host(to))
+            for view, ipv4 in self._ipv4_of_same_host(to):
+                if view.ipv4_clash is None:
+                    trace["addresses"].append(str(ipv4))
+                else:
+                    trace["notes"].append(f"{ipv4} is not reached: {view.ipv4_clash.problem.message}")
         for view in self._views.values():
             key = view.table.owner_of_address(to)
             if key is not None and key != self._own:
                 paths = PathReport(view, self._own, self._now, self._wall)
                 return {**trace, **paths.fields(key), "endpoints": paths.endpoints(key)}
         return trace
+
+    def _clash_at(self, to: IPv4Address) -> Ipv4Clash | None:
+        """The clash of the mesh into which this host would otherwise route the address."""
+        route = self._best_ipv4_route(to)
+        if route is None:
+            clashes = [view.ipv4_clash for view in self._views.values() if to in view.facts.network]
+            return clashes[0] if clashes and all(clashes) else None
+        clash = route.view.ipv4_clash
+        if clash is None or self._steps_to_own_share(to, [route.network]) or self._excepted_network(to):
+            return None
+        is_default_route = route.network.prefixlen == 0
+        return None if is_default_route and clash.internet is None else clash
+
+    def _trace_clash(self, clash: Ipv4Clash, to: IPv4Address) -> Trace:
+        trace = _empty_trace(str(to))
+        if clash.internet == "direct" and self._is_for_exit(to):
+            trace["steps"] = [_step(_OUTSIDE_MESH, "here", str(to), "the kill switch is off")]
+        return {**trace, "reached": False, "problem": clash.problem.message, "hint": clash.problem.hint}
 
     def _is_for_exit(self, to: Address) -> bool:
         """Whether this node is set to use an exit node, and no mesh or more specific route takes this address."""
@@ -147,8 +172,8 @@ class Tracer:
             found[view.table[self._own].address] = view.routes.address.ip
         return found
 
-    def _ipv4_of_same_host(self, to: IPv6Address) -> list[IPv4Address]:
-        """The IPv4 address of the member or device with this IPv6 address, if this node has IPv4 in that mesh."""
+    def _ipv4_of_same_host(self, to: IPv6Address) -> list[tuple[MeshView, IPv4Address]]:
+        """The mesh and IPv4 address of the member or device with this IPv6 address, if this node has one there."""
         for view in self._views.values():
             if to not in overlay_prefix(view.id):
                 continue
@@ -157,7 +182,7 @@ class Tracer:
             key = view.table.owner_of_address(to)
             prefix = view.routes.ipv4_addresses.get(key) if key is not None else None
             found = prefix.network_address.ipv4_mapped if prefix else self._own_and_device_ipv4(view).get(to)
-            return [found] if found is not None else []
+            return [(view, found)] if found is not None else []
         return []
 
     def _trace_ipv4(self, to: IPv4Address) -> Trace:
@@ -167,13 +192,18 @@ class Tracer:
                 if ipv4 == to:
                     return self._trace_ipv6(ipv6)
 
-        routes = list(self._ipv4_routes(to))
-        if steps := self._steps_to_own_share(to, [route.network for route in routes]):
+        best = self._best_ipv4_route(to)
+        if steps := self._steps_to_own_share(to, [best.network] if best else []):
             return {**_empty_trace(str(to)), "steps": steps}
-        if not routes:
+        if best is None:
             return {**_empty_trace(str(to)), "reached": False, "problem": why_unrouted(self._routes, to)}
-        best = min(routes, key=lambda route: (-route.network.prefixlen, route.view.id, route.via))
         return self._trace_ipv4_route(best, to)
+
+    def _best_ipv4_route(self, to: IPv4Address) -> _Ipv4Route | None:
+        def rank(route: _Ipv4Route) -> tuple[int, bool, str, NodeKey]:
+            return -route.network.prefixlen, route.view.ipv4_clash is not None, route.view.id, route.via
+
+        return min(self._ipv4_routes(to), key=rank, default=None)
 
     def _ipv4_routes(self, to: IPv4Address) -> Iterator[_Ipv4Route]:
         """The installed routes that match an address. The default route matches only addresses on the internet.
@@ -226,7 +256,7 @@ class Tracer:
         """Subnets that overlap are reached through mapped subnets (1:1 NAT). Add the address that `to` has in each."""
         others = (each for each in subnet_routers_for(self._views.values(), to) if each.node != self._own)
         is_in_mesh = any(to in view.facts.network for view in self._views.values())
-        notes = [] if is_in_mesh else mapped_subnet_notes(others, to)[:MAX_NOTES]
+        notes = [] if is_in_mesh else mapped_subnet_notes(others, to, self._routes.policy)[:MAX_NOTES]
         return {**trace, "destination": str(to), "addresses": [str(to)], "notes": notes}
 
     def _with_notes(self, trace: Trace, to: Address) -> Trace:
