@@ -58,7 +58,7 @@ class MemberReport(NodeName):
     answer: Outcome
     """Unless it is `answered`, the other fields are null."""
     healthy: bool | None
-    """Whether the member has no problem that the admins of this mesh may see."""
+    """Whether the member has no problem. All that the admins of this mesh may not see are one `hidden-problem`."""
     problems: list[ProblemRow] | None
     notes: list[ProblemRow] | None
     exit: UsedExits | None

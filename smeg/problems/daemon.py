@@ -209,6 +209,14 @@ HELPER_FAILED = ProblemKind(
     "A request to the privileged helper process has failed.",
     "run `smeg-cli service restart`",
 )
+HIDDEN_PROBLEM = ProblemKind(
+    "hidden-problem",
+    Severity.PROBLEM,
+    Scope.MACHINE,
+    "The member has a problem that it does not reveal to the admins of this mesh.",
+    "run `smeg-cli status` on that machine",
+)
+"""It is only in a member's report, where it stands for all problems that are out of scope."""
 OVERLOADED = ProblemKind(
     "overloaded",
     Severity.NOTE,

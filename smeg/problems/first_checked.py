@@ -10,7 +10,9 @@ OWN_FAILURES = """
     rules-outdated store-failed
 """
 """These codes say that the daemon fails or refuses its own work, which any new version may cause."""
-NEW_CHECKS = "conntrack-full forwarding-dropped own-traffic-dropped route-filter-empty unsupported-version"
+NEW_CHECKS = """
+    conntrack-full forwarding-dropped hidden-problem own-traffic-dropped route-filter-empty unsupported-version
+"""
 """The problems that 2.0.0 does not detect, or detects in fewer situations, together with the codes of their causes."""
 _OLDEST_SUPPORTED = [2, 0, 0]
 

@@ -5,7 +5,7 @@ import pytest
 from smeg import messages as m
 from smeg.documents.addresses import node_id
 from smeg.errors import Problem
-from smeg.problems.catalogue import KINDS
+from smeg.problems.catalogue import KINDS, is_problem
 from smeg.problems.kind import Scope
 from tests.control.fed_dashboard import HOME, NOW, OTHERS, FedDashboard
 from tests.helpers.builders import MadeMesh
@@ -29,8 +29,8 @@ def report(fed: FedDashboard, path_to: str = "") -> dict:
     ("mesh", "has_lab", "problems"),
     [
         (HOME.id, True, {"store-failed", "rules-closed"}),
-        (LAB.id, True, {"store-failed"}),
-        ("", True, {"store-failed"}),
+        (LAB.id, True, {"store-failed", "hidden-problem"}),
+        ("", True, {"store-failed", "hidden-problem"}),
         ("", False, {"store-failed", "rules-closed"}),
     ],
     ids=["own mesh", "other mesh", "either mesh", "only mesh"],
@@ -42,11 +42,22 @@ def test_a_problem_of_a_mesh_is_reported_only_to_its_admins(mesh, has_lab, probl
 
 
 @pytest.mark.parametrize("mesh", ["", HOME.id], ids=["daemon", "mesh"])
-def test_private_and_undeclared_problems_leave_no_trace(mesh):
-    private = [code for code, kind in KINDS.items() if kind.scope is Scope.PRIVATE]
-    fed = with_problems(mesh, "undeclared", *private)
-    fed.feed(m.KeysWithoutBackup(frozenset({HOME.id})))
-    assert report(fed) == report(FedDashboard())
+def test_private_and_undeclared_problems_are_one_code_and_such_notes_leave_no_trace(mesh):
+    healthy = report(FedDashboard())
+    private = ["undeclared", *(code for code, kind in KINDS.items() if kind.scope is Scope.PRIVATE)]
+    for codes in (private, *([code] for code in private)):
+        fed = with_problems(mesh, *codes)
+        fed.feed(m.KeysWithoutBackup(frozenset({HOME.id})))
+        hidden = ["hidden-problem"] if any(map(is_problem, codes)) else []
+        assert report(fed) == healthy | {"problems": hidden}, codes
+
+
+@pytest.mark.parametrize("mesh", ["", HOME.id, LAB.id], ids=["daemon", "own mesh", "other mesh"])
+def test_a_report_has_a_problem_exactly_if_the_node_is_not_healthy(mesh):
+    fed = with_problems(mesh, has_lab=True)
+    for code in KINDS:
+        fed.feed(m.ProblemsChanged(mesh, "exit", (Problem(code, ""),)))
+        assert (not report(fed)["problems"]) == fed.dashboard.status(None, NOW)["healthy"], code
 
 
 def test_a_cause_in_another_mesh_does_not_hide_its_effect_in_this_one():

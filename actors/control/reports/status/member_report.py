@@ -10,16 +10,23 @@ from smeg.commands.member_report import Report, ReportedPath
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.problems.catalogue import problems_and_notes, scope_of
+from smeg.problems.catalogue import is_problem, problems_and_notes, scope_of
+from smeg.problems.daemon import HIDDEN_PROBLEM
 from smeg.problems.kind import Scope
 
 
-def member_report(view: MeshView, own: NodeKey, found: Iterable[Problem], path_to: str) -> Report:
-    """`found` has no problems of other meshes. `path_to` is a member's id, or empty."""
-    # Filter before ranking, or a private cause would hide its effects.
-    problems, notes = problems_and_notes(each for each in found if scope_of(each) is not Scope.PRIVATE)
+def member_report(
+    view: MeshView, own: NodeKey, of_mesh: Iterable[Problem], of_node: Iterable[Problem], path_to: str
+) -> Report:
+    """`of_mesh` has no problems of other meshes, and `of_node` has all. `path_to` is a member's id, or empty."""
+    # Split before ranking, or a private cause would hide its effects.
+    visible = dict.fromkeys(each for each in of_mesh if scope_of(each) is not Scope.PRIVATE)
+    problems, notes = problems_and_notes(visible)
+    codes = _codes(problems)
+    if any(is_problem(each.code) for each in of_node if each not in visible):
+        codes.append(HIDDEN_PROBLEM.code)
     return {
-        "problems": _codes(problems),
+        "problems": codes,
         "notes": _codes(notes),
         "exits": sorted(map(node_id, exits_in_use(view))),
         "path": _path(view, own, path_to) if path_to else None,
