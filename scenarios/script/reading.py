@@ -33,6 +33,7 @@ from smeg.config.yaml_nodes import describe_node, line_of, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_with_diagnostics
 from smeg.errors import LocalError
 from smeg.util.replacing import replace
+from smeg.edges.system.user_files import MAX_TEXT_BYTES, read_limited
 from smeg.util.text_decoding import decode
 
 MAX_TEXT = 64 * 1024
@@ -367,7 +368,7 @@ def parse(text: str, source: str) -> Script:
 def read(path: Path) -> tuple[Script, str]:
     """Returns the script in a file, and the text of the file. Raises `LocalError`."""
     try:
-        text = decode(path.read_bytes())
+        text = decode(read_limited(path, MAX_TEXT_BYTES))
     except OSError as error:
         matches = get_close_matches(path.name, [one.stem for one in library()], 1)
         general_hint = "name a file that exists, or one that `smeg-scenario list` names"

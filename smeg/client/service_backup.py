@@ -18,6 +18,7 @@ from smeg.edges.system.accounts import add_to_group, make_user
 from smeg.edges.system.daemon_user import User, as_user
 from smeg.edges.system.service import API, API_TOKEN_FILE, SSO, api_service, make_api_user, sso_service
 from smeg.edges.system.systemctl import systemctl, systemctl_output
+from smeg.edges.system.user_files import MAX_TEXT_BYTES, read_limited
 from smeg.errors import LocalError
 from smeg.util.default_paths import SSO_CONFIG_FOLDER, SSO_POLICY, SSO_SETTINGS, SSO_STATE_FOLDER
 
@@ -124,7 +125,7 @@ def _read(path: Path) -> bytes:
 
     def read() -> bytes:
         with store_errors(f"read {path}"), suppress(FileNotFoundError):
-            return path.read_bytes()
+            return read_limited(path, MAX_TEXT_BYTES)
         return b""
 
     return as_user(_owner(path.parent), read, bytes) if os.path.isdir(path.parent) else b""

@@ -82,6 +82,17 @@ def test_another_mesh_is_bound_to_its_prefix(world):
     assert ip_network(prefix) == overlay_prefix(ann.dashboard.find("lab").id)
 
 
+def test_revoke_takes_no_more_items_than_a_reach_can_have(world):
+    ann, _ = world.hosts
+    ports = [str(port) for port in range(1, MAX_ITEMS + 2)]
+    full = "nas:" + ",".join(ports[:MAX_ITEMS])
+    ann.does(*GRANT, full)
+    for texts in (["nas:" + ",".join(ports)], [f"nas:{port}" for port in ports]):
+        further = [word for text in texts[1:] for word in ("--reach", text)]
+        assert f"can have {MAX_ITEMS} items" in ann.refuses(*REVOKE, texts[0], *further)["message"]
+    assert ann.does(*REVOKE, full)["reach"] == []
+
+
 def test_mistakes_change_nothing(world):
     ann, _ = world.hosts
     assert "did you mean nas?" in ann.refuses(*GRANT, "internet", "--reach", "nass")["message"]

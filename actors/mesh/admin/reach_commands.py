@@ -3,9 +3,8 @@
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import MeshContext
-from actors.mesh.guest_reach import current_reach, sign_items, widened
+from actors.mesh.guest_reach import current_reach, read_within_limit, sign_items, widened
 from smeg.acl.entities import known_entities
-from smeg.acl.reach import read_reach
 from smeg.acl.reach_binding import BoundReach, without_items
 from smeg.commands.owners import (
     END_REACH,
@@ -39,7 +38,7 @@ def grant_reach(context: MeshContext, arguments: GrantReachRequest) -> Change[Ch
 @handles(REVOKE_REACH)
 def revoke_reach(context: MeshContext, arguments: ReachChange) -> Change[ChangedReach]:
     owner = _owner(context, arguments)
-    unwanted = {text: read_reach(text) for text in arguments["reach"]}
+    unwanted = read_within_limit(arguments["reach"])
     after = without_items(current_reach(context, owner.id), unwanted, known_entities(context.facts))
     return replace(_sign(context, owner, after), delivery=_delivery(context, owner))
 

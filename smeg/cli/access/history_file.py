@@ -9,12 +9,17 @@ import orjson
 from msgspec import Struct
 
 from smeg.commands.admins import History
+from smeg.commands.protocol import MAX_REPLY
 from smeg.crdt.document_store import DocumentStore
 from smeg.crdt.history import history_as_json
 from smeg.documents.keys import from_base64
 from smeg.documents.verifier import Verifier
-from smeg.edges.system.user_files import PRIVATE, new_file
+from smeg.edges.system.user_files import PRIVATE, new_file, read_limited
 from smeg.errors import LocalError
+
+_MAX_BYTES = 2 * MAX_REPLY
+"""An export comes from one reply of the daemon. A JSON tool may have indented it since."""
+_HINT = "give one from `smeg-cli history --export FILE`"
 
 
 class _Contents(Struct):
@@ -32,11 +37,12 @@ def export_history(history: History, target: Path) -> None:
 def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:
     """Verify a file's signatures up to the root key. Returns its history and the number of invalid documents."""
     try:
-        contents = msgspec.convert(orjson.loads(source.read_bytes()), _Contents)
+        contents = msgspec.convert(orjson.loads(read_limited(source, _MAX_BYTES, _check_header)), _Contents)
         documents = [from_base64(text) for text in contents.documents]
+    except OSError as error:
+        raise LocalError("bad-history", f"cannot read {source}: {error.strerror}", _HINT) from None
     except ValueError:
-        hint = "give one from `smeg-cli history --export FILE`"
-        raise LocalError("bad-history", f"{source} is not the history of a mesh", hint) from None
+        raise LocalError("bad-history", f"{source} is not the history of a mesh", _HINT) from None
     if mesh is not None and not contents.mesh.startswith(mesh):
         raise LocalError("other-mesh", f"{source} is about the mesh {contents.mesh}", "with --verify, MESH is an id")
 
@@ -47,3 +53,8 @@ def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:
     still_deferred = store.accept_documents(deferred, now).waiting
     invalid = len(still_deferred) + sum(store.refused.values())
     return history_as_json(store), invalid
+
+
+def _check_header(beginning: bytes) -> None:
+    if not beginning.lstrip().startswith(b"{"):
+        raise ValueError("it is no JSON object")

@@ -17,7 +17,7 @@ from smeg.cli.program import report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.admins import ADMIN_LIST, ROOT_EXPORTED, ROOT_FORGET, ROOT_USE
 from smeg.edges.disk.backup_encryption import seal
-from smeg.edges.system.user_files import PRIVATE, new_file
+from smeg.edges.system.user_files import MIB, PRIVATE, new_file
 from smeg.errors import LocalError
 
 
@@ -82,7 +82,7 @@ def use(settings: CliSettings, file: Path, passphrase_file: str | None) -> None:
 
     The node must be in the mesh. When you are done, run `smeg-cli root forget`.
     """
-    ciphertext = backups.read_encrypted(file, "root export")
+    ciphertext = backups.read_encrypted(file, "root export", max_bytes=MIB)
     mesh, key = _parse_root_file(backups.decrypt_with_passphrase(ciphertext, passphrase_file).content, file)
     result = settings.ask(ROOT_USE({"mesh": mesh, "root": key}))
     settings.ask(ROOT_EXPORTED({"mesh": mesh}))  # The file is a copy of the key, so `root forget` may delete it.

@@ -29,7 +29,7 @@ from smeg.client.portable_settings import Origin
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import excepted_users_in, refuse_meshes, restore_archive
-from smeg.edges.disk.backup_encryption import Unsealed, check_integrity, seal, unseal_all
+from smeg.edges.disk.backup_encryption import Unsealed, check_header, check_integrity, seal, unseal_all
 from smeg.edges.disk.copied_state import set_aside
 from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.disk.lock import StateLock
@@ -37,11 +37,12 @@ from smeg.edges.disk.store import Store
 from smeg.edges.disk.symlinks import refuse_links
 from smeg.edges.system.daemon_user import User, as_owner, as_user
 from smeg.edges.system.listeners import listener_at
-from smeg.edges.system.user_files import PRIVATE, new_file
+from smeg.edges.system.user_files import MIB, PRIVATE, new_file, read_limited
 from smeg.edges.system.userspace_mode import has_own_daemon
 from smeg.errors import LocalError
 from smeg.util.text_decoding import decode
 
+_MAX_BACKUP_BYTES = 512 * MIB
 _MAX_PASSPHRASE_BYTES = 4096
 _MAX_PASSPHRASE_PROMPTS = 3
 
@@ -96,7 +97,7 @@ def restore(
 
     Existing settings stay. Hooks, and paths and addresses that this machine lacks, come back commented out.
     """
-    ciphertext = read_encrypted(file, "backup")
+    ciphertext = read_encrypted(file, "backup", _MAX_BACKUP_BYTES)
     folder = load_config(config_file).state_dir
     # Probe the lock, so that a running daemon is reported before the user types the passphrase.
     as_owner(folder, lambda: _lock(folder).close(), result=object)
@@ -228,14 +229,14 @@ def _mark_backed_up(folder: Path, meshes: frozenset[str]) -> None:
         store.mark_backed_up(meshes)
 
 
-def read_encrypted(file: Path, command: str) -> bytes:
+def read_encrypted(file: Path, command: str, max_bytes: int) -> bytes:
     """The contents of an encrypted file that `smeg-cli COMMAND` has written. Raises `LocalError`."""
     try:
-        ciphertext = file.read_bytes()
+        ciphertext = read_limited(file, max_bytes, check_header)
     except OSError as error:
         message = f"cannot read {file}: {error.strerror}"
         raise LocalError("file-failed", message, f"give a file from `smeg-cli {command}`") from None
-    check_integrity(ciphertext)  # Reject a file of another format before the passphrase is asked for.
+    check_integrity(ciphertext)  # Reject a damaged file before the passphrase is asked for.
     return ciphertext
 
 
@@ -260,13 +261,12 @@ def read_passphrase(passphrase_file: str | None, confirm: bool) -> Secret:
         typed = click.prompt("Passphrase", hide_input=True, confirmation_prompt=confirm, err=True)
         return Secret(str(typed).encode("utf-8", "surrogateescape"))
     try:
-        with click.open_file(passphrase_file, "rb") as file:
-            data = file.read(_MAX_PASSPHRASE_BYTES + 1)
+        data = read_limited(passphrase_file, _MAX_PASSPHRASE_BYTES)
     except OSError as error:
         message = f"cannot read a passphrase from {passphrase_file}: {error.strerror}"
         raise LocalError("passphrase-unreadable", message, "check the path after --passphrase-file") from None
     line = decode(data).rstrip("\r\n")
-    if not line or len(data) > _MAX_PASSPHRASE_BYTES:
-        message = f"the passphrase in {passphrase_file} is {'too long' if line else 'empty'}"
+    if not line:
+        message = f"the passphrase in {passphrase_file} is empty"
         raise LocalError("passphrase-unreadable", message, "give one line of text")
     return Secret(line.encode("utf-8", "surrogateescape"))

@@ -85,14 +85,19 @@ def unseal_all(sealed: bytes, passphrase: Secret) -> Unsealed:
 def check_integrity(sealed: bytes) -> None:
     """Check that this is a complete backup in a supported format, before anybody types a passphrase.
 
-    Raises `LocalError`: `not-a-backup`, `backup-newer`, `backup-damaged`."""
-    header = _HEADER.match(sealed)
+    Raises the `LocalError`s of `check_header`, and `backup-damaged`."""
+    check_header(sealed)
+    if _digest(sealed[:-_DIGEST_BYTES]) != sealed[-_DIGEST_BYTES:]:
+        raise _damaged_error()
+
+
+def check_header(beginning: bytes) -> None:
+    """Raises `LocalError`: `not-a-backup`, `backup-newer`."""
+    header = _HEADER.match(beginning)
     if header is None:
         raise LocalError("not-a-backup", "this is not a smegmesh backup", "give a file from `smeg-cli backup`")
     if int(header[1]) > VERSION:
         raise LocalError("backup-newer", "this backup is from a newer smegmesh", "install that version, then try again")
-    if _digest(sealed[:-_DIGEST_BYTES]) != sealed[-_DIGEST_BYTES:]:
-        raise _damaged_error()
 
 
 def _are_valid_scrypt_parameters(cost: int, blocks: int, parallel: int) -> bool:

@@ -13,6 +13,7 @@ from smeg.config.configuration import Config, defaults, parse
 from smeg.config.variables import with_variables
 from smeg.edges.system import daemon_user, root_helper
 from smeg.edges.system.root_requests import ReadConfiguration
+from smeg.edges.system.user_files import MAX_TEXT_BYTES, read_limited, unreadable_config_hint
 from smeg.errors import LocalError
 from smeg.util.default_paths import config_files
 from smeg.util.replacing import replace
@@ -54,9 +55,9 @@ class ConfigSource:
                 hint = f"check its contents, and put them into a file of root at {self.default_files[0]}"
                 raise LocalError("config-exposed", message, hint)
             self._file = path
-            config_text = ConfigText(str(path), decode(path.read_bytes()))
+            config_text = ConfigText(str(path), decode(read_limited(path, MAX_TEXT_BYTES)))
         except OSError as error:
-            hint = f"name an existing file, or create this one with `smeg-cli config init --output {path}`"
+            hint = unreadable_config_hint(error, f"create this one with `smeg-cli config init --output {path}`")
             raise LocalError("config-unreadable", f"cannot read {path}: {error.strerror}", hint) from error
         if self._parse_file(config_text).hooks.any:
             check_trusted(path)

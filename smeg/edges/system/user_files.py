@@ -1,5 +1,6 @@
-"""Creates and reads the files that the user names in a command."""
+"""Creates and reads the files that the user names. Each may be a wrong one, such as a disk image or `/dev/zero`."""
 
+import errno
 import os
 import sys
 from collections.abc import Callable, Iterator
@@ -11,7 +12,10 @@ from smeg.util.text_decoding import decode
 
 PRIVATE = 0o600
 PUBLIC = 0o644
-_MAX_BYTES = 1024 * 1024
+MIB = 1024 * 1024
+MAX_TEXT_BYTES = MIB
+"""The limit for files that people write, such as the configuration, access rules and policies."""
+HEADER_BYTES = 256
 
 
 @contextmanager
@@ -53,15 +57,40 @@ def new_file(path: Path, mode: int, *, for_sudo_user: bool = True) -> Iterator[C
         os.close(descriptor)
 
 
+def read_limited(file: str | Path, limit: int, check_header: Callable[[bytes], None] | None = None) -> bytes:
+    """The whole content of a file or a pipe that has at most `limit` bytes. The string `-` is standard input.
+
+    `check_header` gets the first `HEADER_BYTES`, and may raise to refuse a file of another format before the rest is
+    read. Raises `OSError`, whose `strerror` is the reason, also for a file that is too large."""
+    size_text = f"{limit // MIB} MiB" if limit % MIB == 0 else f"{limit} bytes"
+    too_large = OSError(errno.EFBIG, f"it is larger than {size_text}")
+    with nullcontext(sys.stdin.buffer) if file == "-" else open(file, "rb") as opened:
+        data = bytearray(opened.read(HEADER_BYTES))
+        if check_header is not None:
+            check_header(bytes(data))
+        if file != "-" and os.fstat(opened.fileno()).st_size > limit:
+            raise too_large
+        # A pipe or a device has no size. After a short read, another one would make a terminal wait for more input.
+        has_more = len(data) == HEADER_BYTES
+        while has_more and len(data) <= limit:
+            chunk = opened.read(MIB)
+            data += chunk
+            has_more = len(chunk) == MIB
+    if len(data) > limit:
+        raise too_large
+    return bytes(data)
+
+
 def read_config_text(file: str) -> str:
     """The text of a configuration or rules file; `-` is standard input. Raises `LocalError` (`config-unreadable`)."""
     try:
-        with nullcontext(sys.stdin.buffer) if file == "-" else open(file, "rb") as opened:
-            data = opened.read(_MAX_BYTES + 1)
+        return decode(read_limited(file, MAX_TEXT_BYTES))
     except (OSError, ValueError) as error:
         reason = error.strerror if isinstance(error, OSError) else "not a file name"
-        hint = "name an existing file, or create one with `smeg-cli config init --output FILE`"
+        hint = unreadable_config_hint(error, "create one with `smeg-cli config init --output FILE`")
         raise LocalError("config-unreadable", f"cannot read {file}: {reason}", hint) from None
-    if len(data) > _MAX_BYTES:
-        raise LocalError("config-unreadable", f"cannot read {file}: it is larger than 1 MiB", "name a smaller file")
-    return decode(data)
+
+
+def unreadable_config_hint(error: Exception, how_to_create: str) -> str:
+    is_too_large = isinstance(error, OSError) and error.errno == errno.EFBIG
+    return "name a smaller file" if is_too_large else f"name an existing file, or {how_to_create}"
