@@ -8,12 +8,14 @@ from collections.abc import Collection, Mapping
 
 from actors.control.reports.shared.lookup import find_mesh
 from actors.node.mailbox import Outbox
+from actors.node.meshes import Meshes
 from actors.node.reloading import ReloadHandler
 from smeg import messages as m
 from smeg.commands.bridges import BridgeRequest
 from smeg.config.configuration import Config
 from smeg.config.userspace import check_userspace
-from smeg.edges.disk.bridge_markers import load_bridged, save_bridged
+from smeg.edges.disk.bridge_file import load_bridged, save_bridged
+from smeg.edges.disk.state_files import BRIDGED
 from smeg.errors import LocalError, set_in_configuration_error
 from smeg.util.replacing import replace
 
@@ -24,12 +26,15 @@ def switch_bridge(reloading: ReloadHandler, request_id: int, arguments: BridgeRe
         raise LocalError("no-exits", "this daemon offers nothing to members")
     config = reloading.factory.config
     meshes = reloading.meshes
-    present = {mesh: entry.stored.name for mesh, entry in meshes.items() if entry.is_member}
+    present = _memberships(meshes)
     named = [find_mesh(present, text, meshes).stored.id for text in arguments.get("meshes", ())]
     switch = with_bridge if arguments["on"] else without_bridge
-    after = switch(config, present, named)
+    # This also drops a single mesh, which a failed command of 2.0.0 may have left.
+    before = _without(config, present, _ended(config, meshes))
+    after = switch(before, present, named).without_damage(BRIDGED.name)
     check_userspace(after)
-    save_bridged(after.state_dir, after.bridged)
+    if after != config or config.is_damaged(BRIDGED.name):
+        save_bridged(after.state_dir, after.bridged)
     return [*reloading.apply_config(after, now), m.Reply(request_id, {"changed": after != config})]
 
 
@@ -58,25 +63,34 @@ def without_bridge(config: Config, meshes: Mapping[str, str], named: Collection[
 
 def follow_meshes(reloading: ReloadHandler, now: float) -> list[Outbox]:
     """Update the override for meshes that this node has left, or can read again. Call this once the meshes started."""
-    config = reloading.factory.config
+    config = after = reloading.factory.config
     meshes = reloading.meshes
-    absent = config.bridged.difference(meshes, meshes.damage.unloaded)
-    if not absent and not meshes.damage.readable:
-        return []
-    saved = load_bridged(config.state_dir)
-    after = replace(config, bridged=config.bridged | saved)
-    if left := absent - saved:
-        after = _without(after, meshes.names(), left)
+    if meshes.damage.readable:
+        saved, _ = load_bridged(config.state_dir)  # A marker may have been out of reach.
+        after = replace(config, bridged=config.bridged | saved)
+    ended = _ended(after, meshes)
+    if ended:
+        after = _without(after, _memberships(meshes), ended)
     if after.bridged == config.bridged:
         return []
 
-    out: list[Outbox] = []
     try:
-        out += reloading.apply_config(after, now)
-        save_bridged(after.state_dir, after.bridged)
+        if ended:
+            # After a failure, the override stays as on disk. The next call retries, and a rejoin is refused.
+            save_bridged(after.state_dir, after.bridged)
+        return reloading.apply_config(after, now)
     except LocalError as error:
         reloading.runtime.log("warning", "the bridge setting was not updated", problem=str(error.problem))
-    return out
+        return []
+
+
+def _memberships(meshes: Meshes) -> dict[str, str]:
+    return {mesh: entry.stored.name for mesh, entry in meshes.items() if entry.is_member}
+
+
+def _ended(config: Config, meshes: Meshes) -> frozenset[str]:
+    """The meshes of the override that this node is no longer in. It is still in a damaged one."""
+    return config.bridged.difference(_memberships(meshes), meshes.damage.unloaded)
 
 
 def _without(config: Config, meshes: Mapping[str, str], removed: Collection[str]) -> Config:

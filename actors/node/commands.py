@@ -218,7 +218,7 @@ def _reload(context: CommandContext, arguments: NoArguments) -> list[Outbox]:
 
 @handles(BACKUP)
 def _back_up(context: CommandContext, arguments: NoArguments) -> list[Outbox]:
-    return context.to_store(m.TakeBackup(context.request.request_id))
+    return context.to_store(m.TakeBackup(context.request.request_id, context.factory.config.runtime_dir))
 
 
 @handles(BACKUP_WRITTEN)

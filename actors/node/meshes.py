@@ -94,6 +94,10 @@ class Meshes(dict[str, MeshEntry]):
         if token.mesh in self.damage.retrying | self.damage.readable:
             message = f"this node is in {token.name} already, and is reading its files again"
             raise LocalError("mesh-not-ready", message, "wait a moment, then see `smeg-cli status`")
+        if token.mesh in self._factory.config.bridged - self.damage.unloaded:
+            # The new membership would be bridged like the former one.
+            message = f"this node has not yet saved that it no longer bridges {token.name}"
+            raise LocalError("mesh-not-ready", message, "try again; if the disk is full, free some space first")
         wireguard = new_secret(self._runtime.entropy)
         stored = StoredMesh(token.mesh, token.name, token.admin.root, _NO_INTERFACE, _NO_PORT, wireguard, admission=())
         return self._add(MeshEntry(stored, MeshProgress.JOINING, token, request_ids=[*request_ids]))

@@ -15,7 +15,7 @@ from smeg.commands.node import RENAME
 from smeg.commands.shares import IPV4, SHARE, UNSHARE
 from smeg.commands.values import Changed
 from smeg.config.configuration import Config
-from smeg.edges.disk.bridge_markers import load_bridged
+from smeg.edges.disk.bridge_file import load_bridged
 from smeg.edges.disk.exit_override import write_exit_override
 from smeg.edges.disk.restored_name import remove_restored_name
 from smeg.edges.disk.shares_file import load_shares, write_shares_file
@@ -53,9 +53,10 @@ _FILES_BY_COMMAND: dict[Command[Any, Any], tuple[str, ...]] = {
 
 def with_overrides(config: Config) -> Config:
     """Damaged files are listed in the result's `damaged`."""
-    shared, damage = load_shares(config.state_dir)
+    shared, shares_damage = load_shares(config.state_dir)
+    bridged, bridge_damage = load_bridged(config.state_dir)
     config = with_exit_override(with_accepted_domains(node_name.with_saved_name(config)))
-    return replace(config, shared=shared, bridged=load_bridged(config.state_dir)).with_damage(damage)
+    return replace(config, shared=shared, bridged=bridged).with_damage(shares_damage).with_damage(bridge_damage)
 
 
 def run_override[A: Fields, R: Fields](

@@ -25,7 +25,7 @@ from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
 from actors.store.mailbox import Inbox, Outbox
 from smeg import messages as m
-from smeg.commands.node import Archive
+from smeg.commands.node import Archive, DamagedFile
 from smeg.commands.values import Changed
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.signing import document_hash
@@ -75,7 +75,7 @@ class Disk(Protocol):
 
     def save_hours_alone(self, hours: int) -> None: ...
 
-    def take_backup(self) -> Path: ...
+    def take_backup(self, spare_folder: Path) -> tuple[Path, list[DamagedFile]]: ...
 
     def mark_backed_up(self, meshes: Iterable[str]) -> None: ...
 
@@ -155,8 +155,8 @@ class StoreActor(Actor[Inbox, Outbox]):
                 return self._set_aside(now)
             case m.SaveHoursAlone(hours):
                 return self._save_hours_alone(hours)
-            case m.TakeBackup(request_id):
-                return self._back_up(request_id, now)
+            case m.TakeBackup(request_id, spare_folder):
+                return self._back_up(request_id, spare_folder, now)
             case m.NoteBackup(request_id, meshes):
                 return self._mark_keys_as_copied(request_id, lambda: self.disk.mark_backed_up(meshes))
             case m.NoteExport(request_id, mesh_id):
@@ -275,14 +275,16 @@ class StoreActor(Actor[Inbox, Outbox]):
             return [m.DiskFailed(_NO_MESH, error.problem)]
         return []
 
-    def _back_up(self, request_id: int, now: float) -> Iterable[Outbox]:
+    def _back_up(self, request_id: int, spare_folder: Path, now: float) -> Iterable[Outbox]:
         self._write_pending(now)
         try:
             unbacked_meshes = sorted(self.disk.unbacked_meshes())
-            archive = self.disk.take_backup()
+            archive, damaged = self.disk.take_backup(spare_folder)
         except LocalError as error:
             return [m.Reply(request_id, problem=error.problem)]
-        return [m.Reply(request_id, Archive(archive=str(archive), meshes=unbacked_meshes, changed=True))]
+        return [
+            m.Reply(request_id, Archive(archive=str(archive), meshes=unbacked_meshes, damaged=damaged, changed=True))
+        ]
 
     def _mark_keys_as_copied(self, request_id: int, write_mark: Callable[[], None]) -> Iterable[Outbox]:
         try:

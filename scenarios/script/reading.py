@@ -31,9 +31,9 @@ from scenarios.script.tables import DURATION, EVENT_KEYS, EVENTUALLY_KEYS, SIZE,
 from scenarios.script.values import LABEL, Seconds, Sides, ValueType, nearest_name
 from smeg.config.yaml_nodes import describe_node, line_of, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_with_diagnostics
+from smeg.edges.system.user_files import MAX_TEXT_BYTES, read_limited
 from smeg.errors import LocalError
 from smeg.util.replacing import replace
-from smeg.edges.system.user_files import MAX_TEXT_BYTES, read_limited
 from smeg.util.text_decoding import decode
 
 MAX_TEXT = 64 * 1024

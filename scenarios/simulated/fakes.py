@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from hashlib import shake_256
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
-from typing import Protocol
+from typing import NoReturn, Protocol
 
 from actors.control import mailbox as control
 from actors.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
@@ -134,7 +134,7 @@ class MemoryDisk:
     def save_hours_alone(self, hours: int) -> None:
         pass
 
-    def take_backup(self) -> Path:
+    def take_backup(self, spare_folder: Path) -> NoReturn:
         raise LocalError("no-backup", "this disk is memory")
 
     def mark_backed_up(self, meshes: Iterable[str]) -> None:

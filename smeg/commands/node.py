@@ -223,11 +223,18 @@ RENAME = Command(
 )  # fmt: skip
 
 
+class DamagedFile(ProblemRow):
+    file: str
+    """Its path in the state folder."""
+
+
 class Archive(Changed):
     archive: str
     """The path of a file that only the daemon's user can read."""
     meshes: list[str]
     """The ids of the meshes with keys that exist only on this node."""
+    damaged: list[DamagedFile]
+    """The files that the archive lacks, or has only in a damaged form."""
 
 
 BACKUP = Command(

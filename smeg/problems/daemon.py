@@ -34,6 +34,7 @@ STATE_FILE_DAMAGED = ProblemKind(
     exit="run `smeg-cli exit use` or `smeg-cli exit off`, and on an exit node `smeg-cli exit offer`; until then the "
     "kill switch stays as it was",
     shares="repeat your `smeg-cli share` and `smeg-cli ipv4` commands, or delete the file; until then none applies",
+    bridge="run `smeg-cli bridge on` again, or `smeg-cli bridge off`; until then only the configuration bridges meshes",
     alerts="run `smeg-cli notify add` again, or `smeg-cli notify off`",
     domains="correct or delete the file, or run `smeg-cli name accept` again for each domain",
     short_names="delete the file; short names are then assigned anew, so check what each one resolves to",

@@ -109,3 +109,21 @@ def test_on_a_full_disk_every_command_names_the_cause(world: hosts.World) -> Non
     wait_for("all is well again", lambda: one.call("status", mesh=None)["healthy"], 15)
     one.ask_in_process("grant", "home", "two", "--prefix", "2001:db8::/48")
     one.ask_in_process("put-alias", "home", "desk")
+
+
+def test_a_backup_needs_no_room_on_the_disk_of_the_state(world: hosts.World) -> None:
+    node = Node(world.host("full"), "dry-run")
+    node.host.run(["sh", "-ec", "mkdir state; mount -t tmpfs -o size=3m,mode=700 tmpfs state; echo secret >secret"])
+    node.start()
+    node.call("new-mesh", name="home")
+    fill = ["sh", "-c", "cat /dev/zero >>state/fill"]
+    options = ("--passphrase-file", "secret", "--config", "node.yaml")
+    node.host.run(fill, check=False)
+    node.cli("backup", "running.backup", *options)
+    node.stop()
+    node.host.run(fill, check=False)
+    node.cli("backup", "stopped.backup", *options)
+
+    node.host.run(["rm", "state/fill"])
+    for file in ("running.backup", "stopped.backup"):
+        assert node.ask("restore", "--replace", file, *options)["meshes"] == ["home"]

@@ -162,6 +162,8 @@ def _load_settings(seen: Seen) -> None:
     seen.problems.extend(each.problem for each in config.damaged)
     seen.values["proxy"] = saved_password(STATE)
     seen.values.update(name=config.name, exit=config.exit, shared=config.shared, accepted=config.accepted)
+    seen.values["bridged"] = config.bridged
+    seen.access.update(("bridged", mesh) for mesh in config.bridged)
     seen.access.update([config.exit_in_force, *config.shared.ipv4, *config.accepted.items()])
     for file in (files.SHORT_NAMES, files.DNS_SHORT_NAMES):
         seen.values[file.name], found = load_bindings(STATE / file.name)

@@ -50,15 +50,19 @@ def load(folder: Path) -> Loaded:
         store.close()
 
 
+def archive_of(store: Store) -> bytes:
+    return store.take_backup(spare_folder=Path("/nonexistent"))[0].read_bytes()
+
+
 def backed_up(folder: Path) -> bytes:
     """The backup of a new state folder with one mesh."""
     store = Store(folder, os.urandom)
     loaded = store.load()
     mesh = create_mesh("home", loaded.identity, loaded.curve, secret("w"), "smeg-home", 51820, os.urandom, WALL)
-    store.save_mesh(mesh)
+    store.save_mesh(replace(mesh, documents=mesh.admission))
     write_shares_file(folder, SHARED)
     assert store.unbacked_meshes() == {mesh.id}
-    archive = store.take_backup().read_bytes()
+    archive = archive_of(store)
     store.close()
     return archive
 
@@ -66,7 +70,7 @@ def backed_up(folder: Path) -> bytes:
 def test_a_backup_restores_the_state_and_counts_as_a_copy_of_the_keys(tmp_path: Path) -> None:
     archive = backed_up(tmp_path / "old")
     (tmp_path / "new").mkdir(mode=0o700)
-    assert restore_archive(tmp_path / "new", archive) == ("home",)
+    assert restore_archive(tmp_path / "new", archive) == (("home",), [])
     old, new = load(tmp_path / "old"), load(tmp_path / "new")
     assert new.meshes[0].stale
     assert new.meshes[0].restored > 0
@@ -146,8 +150,8 @@ def test_a_backup_is_restored_beside_the_keys_of_meshes_that_were_left(tmp_path:
     backed_up(old)
     shutil.copytree(kept, old / "meshes" / kept.name)
     with closing(Store(old, os.urandom)) as store:
-        before, archive = store.load(), store.take_backup().read_bytes()
-    assert restore_archive(new, archive) == ("home",)
+        before, archive = store.load(), archive_of(store)
+    assert restore_archive(new, archive) == (("home",), [])
     after = load(new)
     assert (after.identity, after.meshes[0].id) == (before.identity, before.meshes[0].id)
     assert (after.problems, after.ended) == ((), ())
@@ -176,7 +180,7 @@ def test_only_a_sound_backup_replaces_meshes_and_it_brings_its_own_manifest(tmp_
         mesh = store.load().meshes[0].id
         store.replace_documents(mesh, (), (b"document",))
         store.save_manifest(mesh, manifest)
-        archive = store.take_backup().read_bytes()
+        archive = archive_of(store)
         store.save_manifest(mesh, Manifest(was_damaged=True))
     with pytest.raises(LocalError, match="cannot be unpacked"):
         restore_archive(folder, archive[:3000], lambda: set_aside(folder))

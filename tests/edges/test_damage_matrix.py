@@ -11,6 +11,7 @@ import pytest
 from scenarios.real.hosts import World
 from smeg.edges.disk import state_files as files
 from smeg.edges.disk.backup import restore_archive, write_archive
+from smeg.edges.disk.bridge_file import load_bridged
 from smeg.edges.disk.document_table import DocumentTable
 from tests.edges.damage_matrix import faults_by_cell
 from tests.edges.full_state import node_with_full_state
@@ -20,7 +21,7 @@ from tests.helpers.nodes import GENEROUS, Node
 UNREPORTED, WEAKER = {"a change is not reported"}, {"a guard is weaker"}
 WITHOUT_WITNESS = (
     "renamed", "shares.json", "accepted-names", "short-names.json", "short-names-dns.json", "ended.json",
-    "manifest.json", "root.key", "api.token", "api.token.sign-ins", "proxy-password", "devices.json",
+    "manifest.json", "root.key", "api.token", "api.token.sign-ins", "proxy-password", "devices.json", "bridged.json",
 )  # fmt: skip
 EXCEPTIONS = {
     **{(name, "missing"): UNREPORTED for name in WITHOUT_WITNESS},
@@ -31,7 +32,7 @@ EXCEPTIONS = {
 
 LEFT_OUT_OF_BACKUPS = {
     "state.db-wal", "lock", "last-host", "machine.json", "sysctls.json", "exit.nft", "exit.nft.lifted", "ended.json",
-    "endpoints", "api.token.sign-ins", "notify-added", "kill-switch-on", "kill-switch-lifted",
+    "endpoints", "api.token.sign-ins", "notify-added", "kill-switch-on", "kill-switch-lifted", "bridged.json",
 }  # fmt: skip
 
 
@@ -45,7 +46,8 @@ def test_the_table_has_exactly_the_files_that_the_features_write(node: Node) -> 
     state = node.host.folder / "state"
     rows = {(name := str(path.relative_to(state))): files.find(name) for path in state.rglob("*") if path.is_file()}
     assert [name for name, row in rows.items() if row is None] == []
-    assert {row for row in (*files.NODE_FILES, *files.MESH_FILES) if row.policy is not None} == set(rows.values())
+    read = {row for row in (*files.NODE_FILES, *files.MESH_FILES) if row.policy is not None}
+    assert read - {files.BRIDGE_MARKER} == set(rows.values())  # The markers would hide `bridged.json`.
 
 
 @pytest.mark.slow
@@ -54,7 +56,9 @@ def test_a_backup_has_every_file_but_those_of_the_host_and_the_moment(node: Node
     shutil.copytree(node.host.folder / "state", old)
     before = {path.relative_to(old): path.read_bytes() for path in old.rglob("*") if path.is_file()}
     with closing(DocumentTable(old / files.DATABASE.name)) as documents:
-        restore_archive(new, write_archive(old, documents).read_bytes())
+        archive, damaged = write_archive(old, documents, scratch=tmp_path)
+    assert damaged == restore_archive(new, archive.read_bytes()).damaged == []
+    assert load_bridged(new) == load_bridged(old) != (frozenset(), None)
 
     lost = {path.name for path in before if not (new / path).exists()}
     changed = {

@@ -27,7 +27,7 @@ def add_mesh(folder: Path) -> bytes:
     with closing(Store(folder, os.urandom)) as store:
         keys = store.load()
         store.save_mesh(create_mesh("home", keys.identity, keys.curve, secret("w"), "smeg-home", 1, os.urandom, WALL))
-        return store.take_backup().read_bytes()
+        return store.take_backup(spare_folder=Path("/nonexistent"))[0].read_bytes()
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,7 @@ from smeg.cli.program import report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.admins import ADMIN_LIST, ROOT_EXPORTED, ROOT_FORGET, ROOT_USE
 from smeg.edges.disk.backup_encryption import seal
+from smeg.edges.disk.state_files import DESCRIPTION, MESHES, ROOT_KEY
 from smeg.edges.system.user_files import MIB, PRIVATE, new_file
 from smeg.errors import LocalError
 
@@ -53,11 +54,17 @@ def export_root(settings: CliSettings, mesh: str, file: Path, passphrase_file: s
         report("next", f"`smeg-cli root forget {mesh}` deletes the key here")
 
 
-def _extract_root_key(archive: bytes, mesh: str) -> str:
-    """The root key of a mesh in base64, from a backup of this node."""
-    with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
-        content = tar.extractfile(f"meshes/{mesh}/root.key")
-        assert content is not None, "a key is a file"
+def _extract_root_key(archive: backups.StateArchive, mesh: str) -> str:
+    """The root key in base64. Raises `LocalError` for a damaged one, which must not count as exported."""
+    name = f"{MESHES}/{mesh}/{ROOT_KEY.name}"
+    for damaged in archive.damaged:
+        # Only `mesh.json` shows that the key is the right one.
+        if damaged["file"] in (name, f"{MESHES}/{mesh}/{DESCRIPTION.name}"):
+            raise LocalError(damaged["code"], damaged["message"], damaged["hint"])
+    with tarfile.open(fileobj=io.BytesIO(archive.content)) as tar:
+        content = tar.extractfile(name) if name in tar.getnames() else None
+        if content is None:
+            raise LocalError("no-root-key", f"the state folder has no {name}", "put the file back")
         return content.read().decode().strip()
 
 

@@ -7,9 +7,10 @@ A running daemon creates the archive itself, so that it is consistent. Otherwise
 
 import os
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
 import click
@@ -22,17 +23,18 @@ from smeg.cli.daemon.saved_settings import (
     write_merged_config,
 )
 from smeg.cli.parameters import FILE, config_option
-from smeg.cli.program import report, show_done, with_settings
+from smeg.cli.program import UNHEALTHY, report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.configuring import config_from_text, load_config
 from smeg.client.portable_settings import Origin
-from smeg.commands.node import BACKUP, BACKUP_WRITTEN
+from smeg.commands.node import BACKUP, BACKUP_WRITTEN, DamagedFile
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import excepted_users_in, refuse_meshes, restore_archive
 from smeg.edges.disk.backup_encryption import Unsealed, check_header, check_integrity, seal, unseal_all
 from smeg.edges.disk.copied_state import set_aside
 from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.disk.lock import StateLock
+from smeg.edges.disk.state_files import IDENTITY_KEY, MESHES
 from smeg.edges.disk.store import Store
 from smeg.edges.disk.symlinks import refuse_links
 from smeg.edges.system.daemon_user import User, as_owner, as_user
@@ -45,6 +47,7 @@ from smeg.util.text_decoding import decode
 _MAX_BACKUP_BYTES = 512 * MIB
 _MAX_PASSPHRASE_BYTES = 4096
 _MAX_PASSPHRASE_PROMPTS = 3
+_TMPFS = "/dev/shm"
 
 passphrase_option = click.option(
     "--passphrase-file", metavar="FILE",
@@ -52,8 +55,17 @@ passphrase_option = click.option(
 )  # fmt: skip
 
 
+class StateArchive(NamedTuple):
+    content: bytes
+    """A tar archive."""
+    unbacked_meshes: list[str]
+    """The ids of the meshes whose keys had no backup until now."""
+    damaged: list[DamagedFile]
+
+
 class _Restored(NamedTuple):
     meshes: tuple[str, ...]
+    damaged: list[DamagedFile]
     old_state: str | None  # The folder to which `--replace` has moved it.
 
 
@@ -62,23 +74,36 @@ class _Restored(NamedTuple):
 @passphrase_option
 @config_option
 @with_settings
-def backup(settings: CliSettings, file: Path, passphrase_file: str | None, config_file: Path | None) -> None:
+def backup(settings: CliSettings, file: Path, passphrase_file: str | None, config_file: Path | None) -> int:
     """Save the keys, meshes and settings of this node in an encrypted file.
 
     smeg-node can keep running. Keep FILE on another machine: if the last admin key of a mesh is lost, nobody can invite
     or evict. `smeg-cli restore FILE` restores the backup.
+
+    If a file of this node is damaged, the backup has the rest, and the exit status is 3.
     """
     with new_file(file, PRIVATE) as write:
         passphrase = read_passphrase(passphrase_file, confirm=True)
         with state_archive(settings, config_file) as (archive, confirm_written):
-            saved = save_settings(config_file, archive)
-            write(seal(archive, passphrase, saved.encode()))
-            with suppress(LocalError):
-                # If this fails the backup is still complete, but `status` keeps asking for one.
-                confirm_written()
-    show_done(settings, {"file": str(file), "changed": True}, f"the backup is in {file}; keep it on another machine")
+            saved = save_settings(config_file, archive.content)
+            write(seal(archive.content, passphrase, saved.encode()))
+            if not archive.damaged:
+                with suppress(LocalError):
+                    # If this fails the backup is still complete, but `status` keeps asking for one.
+                    confirm_written()
+    settings.show({"file": str(file), "damaged": archive.damaged, "changed": True}, _show_backup)
     if saved.configuration is None and settings.machine_format is None:
         report("note", "there is no configuration file at the default path; if smeg-node uses one, add --config")
+    return UNHEALTHY if archive.damaged else 0
+
+
+def _show_backup(result: Mapping[str, Any]) -> None:
+    for damaged in result["damaged"]:
+        report_with_hint("problem", damaged)
+    if result["damaged"]:
+        report("warning", f"the backup in {result['file']} has damaged files; keep your earlier backups")
+    else:
+        report("done", f"the backup is in {result['file']}; keep it on another machine")
 
 
 @click.command()
@@ -89,13 +114,15 @@ def backup(settings: CliSettings, file: Path, passphrase_file: str | None, confi
 @with_settings
 def restore(
     settings: CliSettings, file: Path, replace: bool, passphrase_file: str | None, config_file: Path | None
-) -> None:
+) -> int:
     """Restore the keys, meshes and settings from a backup.
 
     Stop smeg-node first. Without --replace, its state folder must not contain a mesh. This machine takes over the
     identity in the backup, so the original machine must no longer run smeg-node.
 
     Existing settings stay. Hooks, and paths and addresses that this machine lacks, come back commented out.
+
+    If a file in the backup is damaged, the rest is restored, and the exit status is 3.
     """
     ciphertext = read_encrypted(file, "backup", _MAX_BACKUP_BYTES)
     folder = load_config(config_file).state_dir
@@ -111,11 +138,12 @@ def restore(
         as_owner(folder, lambda: refuse_meshes(folder), result=object)
     # The configuration comes first, so that a failure never leaves meshes without guards such as the kill switch.
     write_merged_config(config, saved)
-    names, old_state = as_owner(folder, lambda: _restore(folder, archive, replace, user_ids), _Restored)
+    names, damaged, old_state = as_owner(folder, lambda: _restore(folder, archive, replace, user_ids), _Restored)
     not_restored = [f"{user} no longer bypasses the exit node: {reason}" for user, reason in dropped_users.items()]
     not_restored += restore_other_settings(saved, config.path.parent, folder)
     result = {
         "meshes": list(names),
+        "damaged": damaged,
         "folder": str(folder),
         "set_aside": old_state,
         "dropped_exceptions": list(dropped_users),
@@ -126,6 +154,7 @@ def restore(
         "changed": True,
     }
     settings.show(result, _show_restored)
+    return UNHEALTHY if damaged else 0
 
 
 def _map_users(excepted: tuple[int, ...], origin: Origin) -> tuple[dict[int, int], dict[str, str]]:
@@ -145,8 +174,8 @@ def _restore(folder: Path, archive: bytes, replace: bool, user_ids: Mapping[int,
     moved: list[Path] = []  # `restore_archive` calls the lambda only if there are meshes to move.
     make_room = (lambda: moved.append(set_aside(folder))) if replace else None
     with closing(_lock(folder)):
-        names = restore_archive(folder, archive, make_room, user_ids)
-    return _Restored(names, str(moved[0]) if moved else None)
+        names, damaged = restore_archive(folder, archive, make_room, user_ids)
+    return _Restored(names, damaged, str(moved[0]) if moved else None)
 
 
 def _lock(folder: Path) -> StateLock:
@@ -163,7 +192,12 @@ def _lock(folder: Path) -> StateLock:
 
 def _show_restored(result: Mapping[str, Any]) -> None:
     meshes = ", ".join(result["meshes"]) or "none"
-    report("done", f"restored to {result['folder']}; meshes: {meshes}")
+    for damaged in result["damaged"]:
+        report_with_hint("problem", damaged)
+    if result["damaged"]:
+        report("warning", f"the backup has damaged files, and was restored to {result['folder']}; meshes: {meshes}")
+    else:
+        report("done", f"restored to {result['folder']}; meshes: {meshes}")
     if result["set_aside"]:
         report("note", f"the previous keys and meshes are in {result['set_aside']}")
         lost = "rules, tags, DNS records, token cancellations and evictions"
@@ -179,8 +213,10 @@ def _show_restored(result: Mapping[str, Any]) -> None:
 
 
 @contextmanager
-def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[tuple[bytes, Callable[[], object]]]:
-    """Yield the state as a tar archive, and a function to call once the backup has been written."""
+def state_archive(
+    settings: CliSettings, config_file: Path | None
+) -> Iterator[tuple[StateArchive, Callable[[], object]]]:
+    """Yield the state, and a function to call once a sound backup has been written."""
     try:
         if config_file is not None and settings.socket is None:
             settings = CliSettings(socket=load_config(config_file).control_socket, timeout=settings.timeout)
@@ -190,12 +226,13 @@ def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[t
             raise
     else:
         # A compromised daemon could name any file on this host, so open it with the daemon's own privileges.
-        archive = as_user(_user_of_daemon(settings), lambda: _read_and_remove(Path(response["archive"])), result=bytes)
-        yield archive, lambda: settings.ask(BACKUP_WRITTEN({"meshes": response["meshes"]}))
+        content = as_user(_user_of_daemon(settings), lambda: _read_and_remove(Path(response["archive"])), result=bytes)
+        archive = StateArchive(content, response["meshes"], response["damaged"])
+        yield archive, lambda: settings.ask(BACKUP_WRITTEN({"meshes": archive.unbacked_meshes}))
         return
     folder = load_config(config_file).state_dir
-    archive, meshes = as_owner(folder, lambda: _archive_without_daemon(folder), result=tuple[bytes, frozenset[str]])
-    yield archive, lambda: as_owner(folder, lambda: _mark_backed_up(folder, meshes), result=object)
+    archive = as_owner(folder, lambda: _archive_without_daemon(folder), result=StateArchive)
+    yield archive, lambda: as_owner(folder, lambda: _mark_backed_up(folder, archive.unbacked_meshes), result=object)
 
 
 def _user_of_daemon(settings: CliSettings) -> User:
@@ -207,7 +244,7 @@ def _user_of_daemon(settings: CliSettings) -> User:
 
 def _read_and_remove(archive: Path) -> bytes:
     try:
-        return archive.read_bytes()
+        return read_limited(archive, _MAX_BACKUP_BYTES)
     except OSError as error:
         raise LocalError("no-permission", f"cannot read {archive}: {error.strerror}", "run this as root") from None
     finally:
@@ -215,16 +252,19 @@ def _read_and_remove(archive: Path) -> bytes:
             archive.unlink()
 
 
-def _archive_without_daemon(folder: Path) -> tuple[bytes, frozenset[str]]:
-    """Archive an unused state folder. Also returns the meshes whose keys had no backup until now."""
-    if not (folder / "identity.key").exists():
+def _archive_without_daemon(folder: Path) -> StateArchive:
+    """Archive an unused state folder."""
+    if not (folder / IDENTITY_KEY.name).exists() and not any(folder.glob(f"{MESHES}/*")):
         hint = "give the configuration file of smeg-node with --config, or run this as root"
         raise LocalError("no-state", f"there is no state of smeg-node in {folder}", hint)
-    with closing(Store(folder, os.urandom)) as store:
-        return _read_and_remove(store.take_backup()), store.unbacked_meshes()
+    # The usual temporary folder is often on the same disk as the state, which may be full.
+    spare_parent = _TMPFS if os.access(_TMPFS, os.W_OK) else None
+    with closing(Store(folder, os.urandom)) as store, TemporaryDirectory(prefix="smeg-", dir=spare_parent) as spare:
+        archive, damaged = store.take_backup(Path(spare))
+        return StateArchive(_read_and_remove(archive), sorted(store.unbacked_meshes()), damaged)
 
 
-def _mark_backed_up(folder: Path, meshes: frozenset[str]) -> None:
+def _mark_backed_up(folder: Path, meshes: Sequence[str]) -> None:
     with closing(Store(folder, os.urandom)) as store:
         store.mark_backed_up(meshes)
 

@@ -14,17 +14,19 @@ import os
 import re
 import tarfile
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from pathlib import Path
 from shutil import rmtree
 from typing import NamedTuple
 
+from smeg.commands.node import DamagedFile
 from smeg.crdt.persisted_state import documents_mentioning, load_persisted_state
 from smeg.documents.addresses import MESH_ID
-from smeg.documents.keys import node_key
 from smeg.documents.verifier import Verifier
-from smeg.edges.disk import state_files
+from smeg.edges.disk import loader, state_files
+from smeg.edges.disk.backup_check import BackupCheck
+from smeg.edges.disk.bridge_file import load_bridged, marker_path
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
 from smeg.edges.disk.ended_meshes import clear_ended_meshes
 from smeg.edges.disk.exit_override import map_excepted_users, parse_exit_override
@@ -37,13 +39,12 @@ from smeg.edges.disk.files import (
     temporary_for,
     write_file,
 )
-from smeg.edges.disk.keyfiles import read_secret
 from smeg.edges.disk.machine_file import forget_machine
-from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, MeshFolder, is_folder_of_left_mesh
 from smeg.edges.disk.restored_name import write_restored_name
-from smeg.edges.disk.state_files import DESCRIPTION, EXIT, IDENTITY_KEY, MESHES
-from smeg.errors import LocalError, RemoteError
+from smeg.edges.disk.state_files import BRIDGED, CURVE_KEY, DESCRIPTION, EXIT, IDENTITY_KEY, MESHES
+from smeg.errors import LocalError, RemoteError, suppress_codes
+from smeg.problems.daemon import DATABASE_DAMAGED
 from smeg.util.replacing import replace
 
 STAGING_FOLDER = ".restoring"
@@ -51,44 +52,72 @@ COMMITTED_FOLDER = ".restored"
 _MESH_FOLDER = re.compile(r"[a-z0-9][a-z0-9.-]{0,79}")
 
 
-class _RestoredMesh(NamedTuple):
-    name: str
-    node_name: str
+class Restored(NamedTuple):
+    meshes: tuple[str, ...]
+    """The names of those that can run."""
+    damaged: list[DamagedFile]
 
 
-def write_archive(folder: Path, documents: DocumentTable) -> Path:
-    """Write the archive into a temporary file in the folder itself, which nobody else can read. Returns its path.
+def write_archive(
+    folder: Path, documents: DocumentTable, scratch: Path, expected_meshes: Iterable[str] = ()
+) -> tuple[Path, list[DamagedFile]]:
+    """Archive the state `folder` into a temporary file in `scratch`, which nobody else can read. Returns its path, and
+    the damaged files. These are archived too, if they can be read, because they may still be repaired by hand.
 
-    Only the holder of the folder's lock may call this. An archive that is left behind is removed by the next backup, or
-    at the next start.
+    Only the holder of the folder's lock may call this. The next backup into `scratch` removes an archive that was left
+    behind, and in the state folder so does the next start.
     """
-    archive = folder / "backup"
-    with store_errors(f"copy the state in {folder}"):
-        for leftover in folder.glob(".backup*.tmp"):
+    archive = scratch / "backup"
+    with store_errors(f"copy the state in {folder} to {scratch}"):
+        for leftover in scratch.glob(".backup*.tmp"):
             leftover.unlink(missing_ok=True)
         database = temporary_for(append_suffix(archive, ".db"))
         target = temporary_for(archive)
         try:
-            documents.copy(database)
+            with suppress_codes(DATABASE_DAMAGED.code):
+                documents.copy(database)
+            if not database.exists():
+                documents.copy(database)  # The damaged database was replaced by an empty one, which the check notices.
+            check = BackupCheck(folder, documents, expected_meshes)
             descriptor = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE_FILE)
             with open(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w") as tar:
-                for name in sorted(_archived_files(folder)):
-                    tar.add(folder / name, name)
+                for name, content in sorted(_archived_files(folder, check).items()):
+                    entry = tarfile.TarInfo(name)
+                    entry.size = len(content)
+                    entry.mode = PRIVATE_FILE
+                    tar.addfile(entry, io.BytesIO(content))
                 tar.add(database, DATABASE)
         except BaseException:
-            target.unlink(missing_ok=True)
+            with suppress(OSError):
+                target.unlink()
             raise
         finally:
-            database.unlink(missing_ok=True)
-    return target
+            with suppress(OSError):
+                database.unlink()
+    return target, list(check.damaged.values())
 
 
-def _archived_files(folder: Path) -> Iterator[str]:
-    """Without the database, which is in use and has to be copied."""
+def _archived_files(folder: Path, check: BackupCheck) -> dict[str, bytes]:
+    """Without the database, which is in use and has to be copied. The files that are left out are added to `check`."""
+    contents = {}
     for path in folder.rglob("*"):
         name = str(path.relative_to(folder))
-        if name != DATABASE and _is_archived(name) and path.is_file() and not path.is_symlink():
-            yield name
+        file = state_files.find(name)
+        if file is None or name == DATABASE or not _is_archived(name) or not path.is_file():
+            continue
+        if path.is_symlink():
+            if file.is_opened_through_links:
+                check.add(name, loader.invalid(path, file, "it is a link, which no backup follows"))
+            continue
+        try:
+            contents[name] = path.read_bytes()
+        except OSError as error:
+            check.add(name, loader.unreadable(path, file, error))
+
+    # 2.0.0 would refuse an archive with `bridged.json`.
+    bridged, _ = load_bridged(folder)
+    archived_meshes = {Path(name).parent.name for name in contents}
+    return contents | {marker_path(mesh): b"" for mesh in bridged & archived_meshes}
 
 
 def meshes_in(archive: bytes) -> set[str]:
@@ -124,8 +153,8 @@ def restore_archive(
     archive: bytes,
     make_room: Callable[[], object] | None = None,
     user_ids: Mapping[int, int] | None = None,
-) -> tuple[str, ...]:
-    """Restore an archive into a folder that has no meshes. Returns the names of the restored meshes. The folders of
+) -> Restored:
+    """Restore an archive into a folder that has no meshes. Damaged files are restored as they are. The folders of
     meshes that this node has left stay, because they hold root or admin keys. If there are meshes, `make_room` is
     called after the unpacking, and has to move them away. `user_ids` maps the ids of the users who still bypass the
     exit node to their ids on this host.
@@ -138,11 +167,19 @@ def restore_archive(
         _remove_folder(staged)
         try:
             _unpack(archive, staged)
-            meshes = _mark_restored(staged)
-            node_name = next((mesh.node_name for mesh in meshes if mesh.node_name), "")
-            write_restored_name(staged, node_name)
+            with closing(DocumentTable(staged / DATABASE)) as documents:
+                check = BackupCheck(staged, documents)
+            damaged = [_moved(each, staged, folder) for each in check.damaged.values()]
+            _mark_restored(staged, check)
+            write_restored_name(staged, _node_name(check))
+            for key in (IDENTITY_KEY, CURVE_KEY):
+                # If the backup lacks a key, the one that this folder has now must not take its place.
+                (staged / key.name).touch(PRIVATE_FILE)
             map_excepted_users(staged, user_ids or {})
             if make_room is not None and _has_meshes(folder):
+                if damaged and not check.usable_meshes:
+                    message = f"no mesh in the backup can run, so nothing was replaced: {damaged[0]['message']}"
+                    raise LocalError("backup-damaged", message, "use another one")
                 make_room()
             os.rename(staged, folder / COMMITTED_FOLDER)
         except BaseException:
@@ -151,7 +188,13 @@ def restore_archive(
             raise
         sync_folder(folder)
     finish_restore(folder)
-    return tuple(mesh.name for mesh in meshes)
+    return Restored(tuple(mesh.name for mesh in check.usable_meshes), damaged)
+
+
+def _moved(damaged: DamagedFile, old: Path, new: Path) -> DamagedFile:
+    """The same, with the paths that its file has after a move."""
+    message, hint = (text.replace(str(old), str(new)) for text in (damaged["message"], damaged["hint"]))
+    return {**damaged, "message": message, "hint": hint}
 
 
 def finish_restore(folder: Path) -> None:
@@ -168,6 +211,7 @@ def finish_restore(folder: Path) -> None:
         # The notices about lost memberships, such as evictions, concern the identity that is being replaced.
         clear_ended_meshes(folder)
         forget_machine(folder)
+        (folder / BRIDGED.name).unlink(missing_ok=True)
         for path in committed.glob(f"{MESHES}/*"):
             os.replace(path, _unused_path(folder / MESHES / path.name))
         for path in [path for path in committed.iterdir() if path.is_file()]:
@@ -214,28 +258,28 @@ def _files_in(archive: bytes) -> Iterator[tuple[str, bytes]]:
         raise LocalError("backup-damaged", f"the backup cannot be unpacked: {error}", "use another one") from error
 
 
-def _mark_restored(folder: Path) -> list[_RestoredMesh]:
-    """Mark each readable mesh as stale and as backed up."""
-    node = node_key(read_secret(folder / IDENTITY_KEY.name))
-    with closing(DocumentTable(folder / DATABASE)) as table:
-        documents_by_mesh = table.read()
-    meshes = []
-    for path in sorted((folder / MESHES).iterdir()):
-        stored, _ = MeshFolder(path).load()
-        if stored is None:
-            continue  # This mesh was left, or it was damaged already. The daemon reports that.
-        try:
-            documents = documents_mentioning(node, documents_by_mesh.get(stored.id, ()))
-            record = load_persisted_state(replace(stored, documents=documents), node, Verifier()).record
-        except ValueError, RemoteError:
-            continue
+def _mark_restored(folder: Path, check: BackupCheck) -> None:
+    """Mark each readable mesh as stale, and after a sound backup as backed up."""
+    for stored in check.meshes:
+        path = folder / MESHES / stored.id
         # Of two machines with one identity, the later restore wins. So the time grows even if the clock is behind.
         restored_at = max(int(time.time()), stored.restored + 1)
         restored = replace(stored, restored=restored_at, stale=True)
-        write_file(path / DESCRIPTION.name, encode(restored), PRIVATE_FILE)
-        MeshFolder(path).write_marker(BACKED_UP)
-        meshes.append(_RestoredMesh(stored.name, node_name=record.name if record is not None else ""))
-    return meshes
+        write_file(path / DESCRIPTION.name, MeshFolder(path).describe(restored), PRIVATE_FILE)
+        if not check.damaged:
+            MeshFolder(path).write_marker(BACKED_UP)
+
+
+def _node_name(check: BackupCheck) -> str:
+    """The name in this node's records. Empty if there is none."""
+    if check.node is None:
+        return ""
+    for stored in check.usable_meshes:
+        own = replace(stored, documents=documents_mentioning(check.node, stored.documents))
+        with suppress(ValueError, RemoteError):
+            if record := load_persisted_state(own, check.node, Verifier()).record:
+                return record.name
+    return ""
 
 
 def _remove_folder(folder: Path) -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from smeg.edges.disk.files import ensure_private_folder, store_errors
 from smeg.edges.disk.last_host import forget_host
-from smeg.edges.disk.state_files import CURVE_KEY, DATABASE, IDENTITY_KEY, MESHES, OLD_STATE
+from smeg.edges.disk.state_files import BRIDGED, CURVE_KEY, DATABASE, IDENTITY_KEY, MESHES, OLD_STATE
 from smeg.edges.disk.symlinks import refuse_link
 
 
@@ -20,7 +20,7 @@ def set_aside(folder: Path) -> Path:
         ensure_private_folder(target)
         forget_host(folder)
         keys = (folder / IDENTITY_KEY.name, folder / CURVE_KEY.name)
-        for path in (folder / MESHES, *keys, *folder.glob(f"{DATABASE.name}*")):
+        for path in (folder / MESHES, folder / BRIDGED.name, *keys, *folder.glob(f"{DATABASE.name}*")):
             if path.exists():
                 path.rename(target / path.name)
     return target

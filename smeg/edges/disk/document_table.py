@@ -86,6 +86,21 @@ class DocumentTable:
     def read(self, mesh: str | None = None) -> dict[str, tuple[bytes, ...]]:
         """The documents of one mesh or of all, by mesh, in the order in which they were saved. Documents that no longer
         match their hash are dropped."""
+        documents, corrupt_rows = self._scan(mesh)
+        if corrupt_rows:
+            message = f"{len(corrupt_rows)} documents in {self._path} were damaged and have been dropped"
+            self._problems.append(DATABASE_DAMAGED.problem(message))
+            # If this fails, the next read drops them again.
+            with suppress(LocalError), self._transaction() as database:
+                database.executemany("DELETE FROM documents WHERE rowid = ?", corrupt_rows)
+        return documents
+
+    def peek(self) -> tuple[dict[str, tuple[bytes, ...]], bool]:
+        """Like `read`, and whether any document is damaged. Such documents stay, so that a daemon notices the loss."""
+        documents, corrupt_rows = self._scan(None)
+        return documents, bool(corrupt_rows)
+
+    def _scan(self, mesh: str | None) -> tuple[dict[str, tuple[bytes, ...]], list[tuple[int]]]:
         connection = self._open_connection()
         by_mesh: defaultdict[str, list[bytes]] = defaultdict(list)
         corrupt_rows: list[tuple[int]] = []
@@ -100,14 +115,8 @@ class DocumentTable:
         except _SQLITE_ERRORS as error:
             self._quarantine_or_raise(error)
             self.open()
-            return {}
-        if corrupt_rows:
-            message = f"{len(corrupt_rows)} documents in {self._path} were damaged and have been dropped"
-            self._problems.append(DATABASE_DAMAGED.problem(message))
-            # If this fails, the next read drops them again.
-            with suppress(LocalError), self._transaction() as database:
-                database.executemany("DELETE FROM documents WHERE rowid = ?", corrupt_rows)
-        return {row_mesh: tuple(documents) for row_mesh, documents in by_mesh.items()}
+            return {}, []
+        return {row_mesh: tuple(documents) for row_mesh, documents in by_mesh.items()}, corrupt_rows
 
     def replace(self, mesh: str, obsolete: Iterable[bytes], documents: Iterable[bytes]) -> None:
         """Delete the documents of a mesh with these hashes (BLAKE2b-256) and add others, atomically."""

@@ -45,7 +45,7 @@ def load[T](
         damage = unreadable(path, file, error)
     except ValueError as error:
         reason = "it is not text" if isinstance(error, UnicodeError) else error
-        damage = _damage(path, file, Fault.INVALID, f"is damaged: {reason}")
+        damage = invalid(path, file, str(reason))
     except LocalError as error:
         damage = Damage(file.name, Fault.REFUSED, error.problem)
 
@@ -71,6 +71,10 @@ def remove(folder: Path, file: StateFile, parse: Parser[object]) -> None:
     if os.path.lexists(folder / file.name):
         _keep_if_damaged(folder, file, parse)
         remove_file(folder / file.name)
+
+
+def invalid(path: Path, file: StateFile, reason: str) -> Damage:
+    return _damage(path, file, Fault.INVALID, f"is damaged: {reason}")
 
 
 def unreadable(path: Path, file: StateFile, error: OSError) -> Damage:

@@ -117,6 +117,9 @@ NODE_FILES = (
     SHARES := StateFile(
         "shares.json", Format.JSON, Policy.SETTING, "The settings from `share` and `ipv4`.",
         remedy="shares"),
+    BRIDGED := StateFile(
+        "bridged.json", Format.JSON, Policy.SETTING, "The meshes from `bridge on`. Backups have them as `bridged`.",
+        remedy="bridge", in_backup=False),
     ACCEPTED_NAMES := StateFile(
         "accepted-names", Format.TEXT, Policy.SETTING,
         "The domains from `name accept`. The system service keeps it beside its configuration.", remedy="domains"),
@@ -162,8 +165,9 @@ MESH_FILES = (
     ALERTS_ADDED := StateFile(
         "notify-added", Format.MARKER, Policy.CACHE, "`notify.json` must exist.",
         never_follows_links=True, in_backup=False),
-    BRIDGED := StateFile("bridged", Format.MARKER, Policy.SETTING, "`bridge on` has chosen this mesh.",
-                         never_follows_links=True),
+    BRIDGE_MARKER := StateFile(
+        "bridged", Format.MARKER, Policy.SETTING, "From 2.0.0 or a backup: it takes the place of `bridged.json`.",
+        never_follows_links=True),
     ENDPOINTS := StateFile("endpoints", Format.TEXT, Policy.CACHE, "The endpoints that have worked.", in_backup=False),
     BACKED_UP := StateFile("backed-up", Format.MARKER, Policy.CACHE, "The keys are in a backup.",
                            never_follows_links=True, in_backup=False),

@@ -20,6 +20,7 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
+from smeg.commands.node import DamagedFile
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy
 from smeg.documents.signing import MAX_REMOVE
@@ -38,7 +39,7 @@ from smeg.edges.disk.mesh_folder import BACKED_UP, EXPORTED, MANIFEST, MeshFolde
 from smeg.edges.disk.node_keys import NodeKeys
 from smeg.edges.disk.state_files import DESCRIPTION, MESHES, WIREGUARD_KEY
 from smeg.edges.disk.symlinks import refuse_links
-from smeg.errors import LocalError, Problem
+from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.messages import Loaded
 from smeg.model.storage.damage import Damage, Fault, StateDamage
 from smeg.model.storage.machine import MachineChange
@@ -304,11 +305,17 @@ class Store:
         self._closed = True
         return aside
 
-    def take_backup(self) -> Path:
-        """Save everything in one archive, a private file in the state folder. See `backup.write_archive`."""
+    def take_backup(self, spare_folder: Path) -> tuple[Path, list[DamagedFile]]:
+        """Save everything in one archive, a private file in the state folder, or else in `spare_folder`. Returns its
+        path and its damaged files. See `backup.write_archive`."""
         self._check_open()
-        self.repair()
-        return write_archive(self._folder, self._documents)
+        with suppress(LocalError):  # A file that stays damaged is among those that are returned.
+            self.repair()
+        with suppress_codes(
+            STORE_FAILED.code
+        ):  # A backup is most needed when the disk is full or has become read-only.
+            return write_archive(self._folder, self._documents, self._folder, self._known)
+        return write_archive(self._folder, self._documents, spare_folder, self._known)
 
     def mark_backed_up(self, meshes: Iterable[str]) -> None:
         for mesh in meshes:
