@@ -34,6 +34,7 @@ def test_every_state_folder_opens_without_a_report(release: int, tmp_path: Path)
         assert [name for name in state if state_files.find(name) is None] == []
         with closing(Store(folder, os.urandom)) as store:
             loaded = store.load()
+            assert store.take_backup(spare_folder=tmp_path)[1] == []
         assert (*loaded.problems, *loaded.damage.problems) == ()
         assert [mesh.name for mesh in loaded.meshes if mesh.manifest.was_damaged] == []
         assert ConfigFile(tmp_path / "node.yaml", folder, environ={"HOME": str(folder)}).read().damaged == ()

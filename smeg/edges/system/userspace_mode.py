@@ -5,7 +5,6 @@ import re
 from contextlib import suppress
 from pathlib import Path
 
-from smeg.edges.system.user_files import MAX_TEXT_BYTES, read_limited
 from smeg.errors import suppress_codes
 from smeg.util.default_paths import default_config_file, default_folders, lasting_runtime_dir
 
@@ -19,7 +18,7 @@ def has_own_daemon() -> bool:
     if backend := os.environ.get("SMEG_BACKEND"):
         return backend == "netstack"
     with suppress(OSError):
-        text = read_limited(default_config_file(False, os.environ), MAX_TEXT_BYTES).replace(b"\0", b"")
+        text = default_config_file(False, os.environ).read_bytes().replace(b"\0", b"")
         return re.search(rb"(?m)^[^#\n]*backend\W+netstack", text) is not None
     return False
 
