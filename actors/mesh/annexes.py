@@ -2,7 +2,8 @@
 
 Background tasks `set` the bodies, and the routing code supplies the route advertisements. `publisher.py` has the
 changed annexes signed and commits them. Nothing is signed before the first `AdvertisementsChanged`. After a restart the
-node waits longer, because it would otherwise withdraw routes that it has not relearned yet.
+node waits longer, because it would otherwise withdraw routes that it has not relearned yet. Offers from before an
+outage must not attract users meanwhile, so they are marked as last resorts at once.
 
 Annexes share the sequence counter of the node's record. A withdrawn annex stays as a tombstone with an empty body. To
 collect tombstones, the node raises the record's `floor` (the lowest valid counter) and re-signs the live annexes.
@@ -68,6 +69,7 @@ class OwnAnnexes:
         self.has_changes = False
         self._sign_at = 0.0
         self._routes_left_out = 0
+        self._has_marked_outdated = False
 
     def begin(self, record: OwnRecordWriter, on_disk: Iterable[Annex], now: float) -> None:
         self._writer = AnnexWriter(self._mesh, self._identity, record, on_disk)
@@ -127,6 +129,16 @@ class OwnAnnexes:
         """When to call `sign_changes`. None if nothing has changed, or before `begin` and `set_advertisements`."""
         is_ready = self._writer is not None and self._routing_state is not None
         return self._sign_at if is_ready and self.has_changes else None
+
+    def sign_outdated_marks(self) -> tuple[bytes, ...]:
+        """Mark the offers from before an outage, once. The first `sign_changes` replaces these marks."""
+        if self._writer is None or self._routing_state is None or self._has_marked_outdated:
+            return ()
+        self._has_marked_outdated = True
+        if not self._routing_state.outdated:
+            return ()
+        body = withheld_offers.with_outdated(self._writer.body(withheld_offers.LABEL), self._routing_state.outdated)
+        return self._writer.sign_one(withheld_offers.LABEL, body)
 
     def sign_changes(self, now: float) -> tuple[bytes, ...]:
         """Sign the annexes that differ from the newest ones. Call this only when `next_signing_at` has come."""
@@ -206,6 +218,11 @@ class AnnexWriter:
             if rewrite_all or self.body(label) != body:
                 documents.append(self._sign(label, body))
         return tuple(documents)
+
+    def sign_one(self, label: str, body: bytes) -> tuple[bytes, ...]:
+        """Sign this annex if it has changed and is valid. All others stay as they are."""
+        is_due = body != self.body(label) and label in self._filter_valid({label: body})
+        return (self._sign(label, body),) if is_due else ()
 
     def _sign(self, label: str, body: bytes) -> bytes:
         node = self._record.certified.node

@@ -2,7 +2,8 @@
 
 A check passes from its first success on. `FAILURE_THRESHOLD` failures in a row fail it, and then it has to succeed for
 `RECOVERED_AFTER` seconds. If it has gone from success to nothing but timeouts, the provider is a *last resort*: all
-providers may be slow at once. The caller supplies the probes, so this does no I/O.
+providers may be slow at once. So is one whose host was suspended or paused, until the next result. The caller supplies
+the probes, so this does no I/O.
 """
 
 from collections.abc import Callable, Collection
@@ -13,6 +14,7 @@ from typing import Protocol
 from actors.prober.mailbox import Inbox
 from smeg import messages as m
 from smeg.model.routes.probing import FAILURE_THRESHOLD, POLL_EVERY, RECOVERED_AFTER, HealthCheck
+from smeg.model.routes.withheld_offers import NOT_CHECKED
 from smeg.util.schedule import Schedule
 
 CHECK_INTERVAL = 1.0
@@ -86,6 +88,12 @@ class ServiceHealth:
         if is_repeated or not self.verdict or was_last_resort != self.is_last_resort:
             self.verdict = fault or RECOVERING
 
+    def outdate(self) -> None:
+        """A success from before an outage proves nothing. The next result counts at once."""
+        if self.verdict == "":
+            self.verdict = NOT_CHECKED
+            self._health = HealthCheck()
+
     def record_late(self, fault: str, now: float) -> None:
         """Count the result of an attempt that has already counted as a timeout."""
         if fault:
@@ -124,6 +132,13 @@ class _RunningCheck:
             self._timeout_at = now + CHECK_TIMEOUT
         if self._probe is not None or self._late_probe is not None:
             schedule.wake_at(now + POLL_EVERY)
+
+    def restart(self, now: float) -> None:
+        """Check again after an outage. A running attempt may have got its answer before that."""
+        self.close()
+        self._probe = self._late_probe = None
+        self._probe_at = now
+        self.health.outdate()
 
     def close(self) -> None:
         for probe in (self._probe, self._late_probe):
@@ -171,6 +186,10 @@ class ServiceMonitor:
             case m.MeshStopped(mesh):
                 self._set_checks(mesh, (), (), now)
                 del self._meshes[mesh]
+            case m.SleptOrMoved(has_slept=True):
+                for checks_of_mesh in self._meshes.values():
+                    for running in checks_of_mesh.values():
+                        running.restart(now)
 
     def act(self, schedule: Schedule) -> list[m.ServicesChecked]:
         reports = []

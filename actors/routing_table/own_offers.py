@@ -7,8 +7,8 @@ IPv4 subnets are IPv4-mapped here. `DEFAULT_ROUTE` is the exit node service, whi
 So is a subnet whose LAN does not answer. An impaired offer stays advertised, as a last resort.
 
 With `policy.awaits_host`, a new offer waits until the Host actor reports that it is set up. One from before a restart
-does not, because the kernel still has the previous daemon's setup. An offer that was set up stays until it fails, even
-if a later report omits it: a withdrawal would reset its users' connections.
+does not, because the kernel still has the previous daemon's setup. After a boot, it is *outdated*, and waits, too. An
+offer that was set up stays until it fails, even if a later report omits it: a withdrawal would reset connections.
 """
 
 from collections.abc import Iterable, Mapping
@@ -69,17 +69,25 @@ class OwnOffers:
         self._offered_before: frozenset[IPv6Network] = frozenset()
         self.awaiting_checks: frozenset[IPv6Network] = frozenset()
         """The subnets from before the restart that are neither advertised nor known to have failed."""
+        self._inherited: frozenset[IPv6Network] = frozenset()
+        self.outdated: frozenset[IPv6Network] = frozenset()
+        """The offers that were advertised before an outage, and have not passed their checks since."""
 
     def inherit(self, own: Mapping[str, Annex]) -> None:
         """Adopt the offers in the annexes that this node published before its restart."""
         ipv4_subnets = shares.read_annex(own[shares.LABEL].body) if shares.LABEL in own else ()
         mapped_subnets = [ipv4.mapped(share.network) for share in ipv4_subnets]
-        published = frozenset(advertised(own)).union(mapped_subnets)
-        self._ready_offers |= published - self._report.failed
+        self._inherited = frozenset(advertised(own)).union(mapped_subnets)
+        self._ready_offers |= self._inherited - self._report.failed
 
         body = own[withheld_offers.LABEL].body if withheld_offers.LABEL in own else b""
         not_advertised = (*withheld_offers.read_body(body), *withheld_offers.read_unserved(body))
-        self._offered_before = published.union(not_advertised) - {DEFAULT_ROUTE}
+        self._offered_before = self._inherited.union(not_advertised) - {DEFAULT_ROUTE}
+
+    def require_checks(self) -> None:
+        """Make the inherited offers wait for their checks, like new ones."""
+        self._ready_offers &= self._report.checked
+        self.outdated = self._inherited
 
     def set_report(self, report: m.AdvertisementsChecked) -> None:
         self._report = report
@@ -116,4 +124,5 @@ class OwnOffers:
 
         before = self.withheld
         self.withheld = unchecked.union(self.failures)
+        self.outdated -= wanted - self.withheld - unprobed
         return before ^ self.withheld

@@ -27,6 +27,7 @@ from math import inf
 
 from msgspec import Struct, field
 
+from actors.routing_table.probation import held_back
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
@@ -61,6 +62,7 @@ class _OwnMesh(Struct):
     """The advertisements of live members, by member."""
     impaired: dict[IPv6Network, frozenset[NodeKey]] = field(default_factory=dict)
     """By prefix, the exit nodes that report a broken uplink or DNS, and the subnet routers that report a silent LAN."""
+    on_probation: frozenset[NodeKey] = frozenset()
 
     def reports_fault(self, node: NodeKey, prefix: IPv6Network) -> bool:
         return node in self.impaired.get(prefix, ())
@@ -160,6 +162,13 @@ class PathVector:
             routers = frozenset(node for node, subnets in by_router.items() if prefix in subnets)
             self._set_impaired(mesh, prefix, routers)
 
+    def set_on_probation(self, mesh: str, nodes: frozenset[NodeKey]) -> None:
+        """These exit nodes and subnet routers get no new traffic while there is another."""
+        own_mesh = self._meshes[mesh]
+        for node in nodes ^ own_mesh.on_probation:
+            self._dirty.update(own_mesh.advertisements.get(node, ()))
+        own_mesh.on_probation = nodes
+
     def _set_impaired(self, mesh: str, prefix: IPv6Network, nodes: frozenset[NodeKey]) -> None:
         impaired = self._meshes[mesh].impaired
         before = impaired.pop(prefix, frozenset())
@@ -200,7 +209,7 @@ class PathVector:
 
     def _select(self, prefix: IPv6Network, state: _PrefixState, schedule: Schedule) -> None:
         """Choose the shortest routes to a prefix, under the feasibility condition at the top of this module."""
-        candidates = self.candidates(prefix)
+        candidates = self._mark_probation(self.candidates(prefix), state.chosen)
         if candidates or self._advertisements(prefix):
             self.considered[prefix] = tuple(candidates)
         else:
@@ -224,6 +233,16 @@ class PathVector:
         shortest_routes = [candidate for candidate in routes if len(candidate.route.hops) == shortest]
         state.chosen = self._split_load(shortest_routes)
 
+    def _mark_probation(
+        self, candidates: list[CandidateRoute], in_use: Iterable[CandidateRoute]
+    ) -> list[CandidateRoute]:
+        """A bridge has no probation, because the nodes at both ends have to choose it at the same time."""
+        next_hops = {(each.mesh, each.via) for each in candidates}
+        originators = {(each.mesh, each.via) for each in candidates if each.is_originator}
+        on_probation = {(mesh, node) for mesh, node in originators if node in self._meshes[mesh].on_probation}
+        waiting = held_back(next_hops, on_probation, {(each.mesh, each.via) for each in in_use})
+        return [replace(each, is_held_back=True) if (each.mesh, each.via) in waiting else each for each in candidates]
+
     def candidates(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All advertised routes to a prefix that are not loops."""
         needs_upstream_exit = self._is_chained_exit and prefix == DEFAULT_ROUTE
@@ -237,8 +256,8 @@ class PathVector:
                 crosses_own_mesh = any(hop.mesh in self._meshes for hop in route.hops)
                 if len(route.hops) > MAX_HOPS or crosses_own_mesh:
                     continue
-                is_last_resort = self._meshes[mesh].reports_fault(route.hops[-1].node, prefix)
-                found.append(CandidateRoute(mesh, route, route.mask, is_last_resort))
+                reports_fault = self._meshes[mesh].reports_fault(route.hops[-1].node, prefix)
+                found.append(CandidateRoute(mesh, route, route.mask, reports_fault))
         return found
 
     def _eligible_advertisements(self, prefix: IPv6Network) -> list[tuple[str, Advertisement]]:

@@ -2,7 +2,8 @@
 
 The mesh's setting names the providers, so nothing of this is in the node's configuration. A service whose health check
 passes is shared like a subnet of one address. While a check has no verdict, the service stays as it was: a new one
-waits, and one that was offered before a restart or with other ports stands.
+waits, and one that was offered before a restart or with other ports stands. After a boot, all are new, so the host
+does not even translate the address: whatever members believe, they reach no server that has not passed its check.
 """
 
 from collections.abc import Collection, Mapping

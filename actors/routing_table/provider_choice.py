@@ -4,27 +4,17 @@ It chooses only among the best providers, by the ranking of subnet routers (`bes
 decides among those. The node's devices and containers use the same provider, so together they count as one user.
 """
 
-from collections.abc import Collection, Container, Mapping, Sequence
-from ipaddress import IPv4Network, IPv6Network
-from typing import NamedTuple
+from collections.abc import Collection, Mapping, Sequence
+from ipaddress import IPv4Network
 
+from actors.routing_table.router_choice import Health, best_routers
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing import ipv4
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.provider_states import provider_states
 from smeg.model.routes.load_balancing import choose_exit
-from smeg.model.routes.shares import Location, Share, best_routers
+from smeg.model.routes.shares import Location, Share
 from smeg.model.settings.service_addresses import Selection, ServiceAddress
-
-
-class Health(NamedTuple):
-    """What this node knows about the members."""
-
-    pruned: Container[NodeKey]
-    stopped: Container[NodeKey]
-    """Those whose daemon is down for longer than a restart takes."""
-    impaired: Mapping[NodeKey, Container[IPv6Network]]
-    knows_all_members: bool
 
 
 class ProviderChoice:
@@ -54,9 +44,7 @@ class ProviderChoice:
         for service in facts.service_permissions.holders.values():
             offering = offers.get((service.name, service.network), {})
             previous = before.get(service.network)
-            best = best_routers(
-                offering, lambda node: node not in health.pruned, previous, health.stopped, health.impaired
-            )
+            best = best_routers(offering, health, previous)
             if not best:
                 continue
             provider = chosen[service.network] = self._choose_among(service, best, previous)

@@ -32,6 +32,7 @@ def test_a_restart_changes_no_annex_even_if_the_host_is_slow_to_report() -> None
     before = annexes(far, home)
     assert {"exit-chain", "offer:::/0", "shares"} <= set(before)
     home.kill()
+    home._open_backend = lambda spec: home.backend  # The kernel keeps the interface.
     world.run(0.5)
     home.start(routes=replace(chained, awaits_host=True))
     world.run(0.5)

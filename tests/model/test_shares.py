@@ -7,16 +7,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.routing_table.router_choice import Health, choose_routers
 from smeg.documents.keys import NodeKey
 from smeg.model.routes.shares import (
     FIRST_MAPPED_OCTET,
     Share,
     allocate_mapped_subnets,
     annex_body,
-    choose_routers,
     mapped_subnet_holders,
     mapped_subnet_of,
     read_annex,
+    routers_by_prefix,
 )
 from smeg.util.replacing import replace
 from tests.helpers.builders import QUICK
@@ -71,7 +72,8 @@ def test_a_chosen_range_stays_and_leads_to_the_site_with_the_lower_key() -> None
     shared = {one: allocate_mapped_subnets([oslo], {}), other: allocate_mapped_subnets([bern], {chosen: oslo.location})}
     assert shared == {one: (oslo,), other: (bern,)}
     assert read_annex(annex_body([oslo])) == (oslo,)
-    assert choose_routers(MESH, own, shared, {wide: "bern"}, lambda node: True, {}) == {chosen: one, wide: other}
+    by_prefix = routers_by_prefix(MESH, own, shared, {wide: "bern"})
+    assert choose_routers(by_prefix, Health(), {}) == {chosen: one, wide: other}
     assert allocate_mapped_subnets([replace(oslo, mapped_subnet=0)], mapped_subnet_holders(shared)) == (
         replace(oslo, mapped_subnet=0),
     )
@@ -105,7 +107,7 @@ def test_two_sites_are_reached_at_once_and_nodes_replace_each_other() -> None:
     dead: set[NodeKey] = set()
 
     def chosen(before: dict[IPv4Network, NodeKey], seen_by: NodeKey = own) -> dict[IPv4Network, NodeKey]:
-        return choose_routers(MESH, seen_by, shared, {HOME: "bern"}, lambda node: node not in dead, before)
+        return choose_routers(routers_by_prefix(MESH, seen_by, shared, {HOME: "bern"}), Health(pruned=dead), before)
 
     first = chosen({})
     assert first == {ranges[0]: one, ranges[1]: other, HOME: other}

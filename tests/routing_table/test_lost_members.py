@@ -4,6 +4,7 @@ from ipaddress import IPv6Network
 
 import pytest
 
+from actors.routing_table.probation import PROBATION_SECONDS
 from smeg import messages as m
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
@@ -38,6 +39,10 @@ class User:
         else:
             self._tell(m.TunnelsPolled(self._mesh, dict.fromkeys(members, m.Silence(self._world.now, ()))))
 
+    def waits(self, seconds):
+        self._world.now += seconds
+        self._tell(m.Tick())
+
     def _tell(self, message):
         self._world.now += 1.0
         self._daemon.table.handle(message, self._world.now)
@@ -57,6 +62,8 @@ def test_a_silent_tunnel_ends_the_grace_until_the_daemon_is_back(prefix, through
     user.sees_silent()
     assert user.via() == user.spare
     user.sees_down()
+    assert user.via() == user.spare
+    user.waits(PROBATION_SECONDS)
     assert user.via() == user.used
 
 

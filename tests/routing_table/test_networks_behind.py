@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.routing_table.probation import PROBATION_SECONDS
 from smeg.config.values import prefix_rule
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.certificates import Grant
@@ -184,6 +185,7 @@ def test_only_the_share_of_a_dead_exit_moves_and_it_comes_back() -> None:
             assert now[label] == routes
     lost.alive = True
     world.settle()
+    world.wait(PROBATION_SECONDS)
     assert chosen(world) == before
 
 

@@ -2,12 +2,14 @@
 
 from ipaddress import IPv4Address
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.prober.service_monitor import ADDRESS_GRACE, NO_ADDRESS, RECOVERING, ServiceHealth, ServiceMonitor
 from smeg import messages as m
 from smeg.model.routes.probing import RECOVERED_AFTER
+from smeg.model.routes.withheld_offers import NOT_CHECKED
 from smeg.util.schedule import act_until_settled
 
 WIKI = m.ServiceCheck(IPv4Address("10.9.191.7"), IPv4Address("10.9.0.2"), 8080)
@@ -180,3 +182,13 @@ def test_a_hung_server_stays_a_last_resort_after_a_restart_of_the_daemon():
     bench.run(30.0)
     assert bench.must_react
     assert bench.last_resorts == {WIKI}
+
+
+@pytest.mark.parametrize(("fault", "verdict"), [("", ""), ("503", "503"), (SILENT, NOT_CHECKED)])
+def test_after_a_suspend_a_provider_is_a_last_resort_until_the_next_result(fault, verdict):
+    bench = Bench({WIKI: ""})
+    assert bench.run(5.5) == {WIKI: ""}
+    bench.faults[WIKI] = fault
+    bench.monitor.handle(m.SleptOrMoved(has_slept=True, has_moved=False), bench.now)
+    assert bench.run(0.2) == {WIKI: verdict}
+    assert bench.last_resorts == ({WIKI} if fault == SILENT else set())

@@ -12,8 +12,14 @@ class CandidateRoute(Struct, frozen=True):
     mesh: str
     route: AdvertisedRoute
     mask: int
-    is_last_resort: bool = False
+    reports_fault: bool = False
     """Whether the next hop reports a fault of this prefix."""
+    is_held_back: bool = False
+    """Whether the next hop has only just come back after an outage."""
+
+    @property
+    def is_last_resort(self) -> bool:
+        return self.reports_fault or self.is_held_back
 
     @property
     def via(self) -> NodeKey:

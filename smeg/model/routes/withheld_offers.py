@@ -33,6 +33,7 @@ MAX_REASON_CHARACTERS = 200
 _MAX_IMPAIRMENT_REASONS = 4
 FIREWALL_DROPS = "its firewall has dropped all requests for the service, and none has passed since"
 """This is a wire format: a restarted provider tells its own mark from that of a health check by this text."""
+NOT_CHECKED = "it has not passed a check since an outage"
 _NO_ROUTER = "it has no route there"
 Withheld = Mapping[IPv6Network, str]
 """The reason for each offer, as a clause in which "it" is the member."""
@@ -49,6 +50,14 @@ def body(withheld: Withheld, impaired: Withheld | None = None, unserved: Collect
     for why, each in _by_reason(dict.fromkeys(unserved, _NO_ROUTER), max(0, room - len(impaired or {}))).items():
         groups.append({"reason": why, "networks": [], "unserved": each})
     return orjson.dumps(groups) if groups else b""
+
+
+def with_outdated(old_body: bytes, outdated: Collection[IPv6Network]) -> bytes:
+    """A body that also marks the `outdated` offers as last resorts. All that it has said before stays."""
+    withheld, impaired, unserved = _read(old_body) or ({}, {}, {})
+    marks = dict.fromkeys(outdated, NOT_CHECKED)
+    exit_mark = {DEFAULT_ROUTE: marks.pop(DEFAULT_ROUTE)} if DEFAULT_ROUTE in marks else {}
+    return body({**exit_mark, **withheld}, {**marks, **impaired}, unserved)
 
 
 def _with_few_reasons(impaired: Withheld) -> Withheld:

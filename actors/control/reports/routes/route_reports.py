@@ -158,11 +158,13 @@ def _carries_traffic(route: Route) -> bool:
 
 def _unused_state_and_reason(candidate: CandidateRoute, candidates: list[CandidateRoute]) -> tuple[str, str]:
     """The state that a route has while it is not installed, and how it compares with the other routes."""
-    if candidate.is_last_resort:
+    if candidate.reports_fault:
         return "standby", "a last resort, because its next hop reports a fault"
+    if candidate.is_held_back:
+        return "standby", "a last resort, because its next hop has only just come back"
     healthy = [other for other in candidates if not other.is_last_resort]
     if len(healthy) == 1 and len(candidates) > 1:
-        return "waiting", "the only route whose next hop reports no fault"
+        return "waiting", "the only route that is no last resort"
 
     lengths = [len(other.route.hops) for other in healthy]
     shortest = min(lengths)
