@@ -6,10 +6,11 @@ node waits longer, because it would otherwise withdraw routes that it has not re
 outage must not attract users meanwhile, so they are marked as last resorts at once.
 
 Annexes share the sequence counter of the node's record. A withdrawn annex stays as a tombstone with an empty body. To
-collect tombstones, the node raises the record's `floor` (the lowest valid counter) and re-signs the live annexes.
+collect tombstones, the node raises the record's `floor` (the lowest valid counter) and re-signs the live annexes. That
+also voids the annexes which only members have after a rollback, so it waits for them while there is room.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 from actors.mesh.record import OwnRecordWriter
 from smeg import messages as m
@@ -18,7 +19,7 @@ from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import MAX_COUNTER
 from smeg.errors import LocalError, Problem
 from smeg.model.addressing import ipv4, seniority
-from smeg.model.devices import device_log
+from smeg.model.devices import details, device_list, device_log, state_segments
 from smeg.model.devices.evictions import LABEL as EVICTED
 from smeg.model.routes import exit_chains, lan_addresses, shares, withheld_offers
 from smeg.model.routes.advertisement_budget import select_advertisements
@@ -32,7 +33,7 @@ CONFLICT_DELAY = 1.0
 """Seconds to wait after seeing a newer annex of this node that this daemon did not sign. A second daemon may run with a
 copy of the state, and the two must not race."""
 MAX_TOMBSTONES = 64
-"""Withdrawn labels that are kept before they are garbage-collected."""
+"""Withdrawn labels for which there is always room."""
 MAX_LIVE_ANNEXES = MAX_ANNEXES - MAX_TOMBSTONES
 """Annexes with a body. Other nodes store at most `MAX_ANNEXES`, including tombstones."""
 
@@ -53,6 +54,14 @@ def non_route_bodies(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
     return {label: body for label, body in bodies.items() if body}
 
 
+def _is_list_or_log(label: str) -> bool:
+    return label == device_list.LABEL or label.startswith((details.LABEL_PREFIX, device_log.LABEL_PREFIX))
+
+
+def _is_about_devices(label: str) -> bool:
+    return _is_list_or_log(label) or label.startswith(state_segments.LABEL_PREFIX)
+
+
 class OwnAnnexes:
     """Collects the wanted annex bodies, and decides when to sign them. `identity` is the secret key of this `node`."""
 
@@ -67,13 +76,17 @@ class OwnAnnexes:
         self._replicated: Mapping[str, Annex] = {}
         """This node's annexes as the local replica of the mesh's documents has them."""
         self.has_changes = False
+        self.has_received_own = False
+        """Whether members have sent an annex of this node that is newer than its disk."""
+        self.awaits_devices = False
+        """Nothing is signed until `devices/own_devices.py` has merged the `published` devices, and cleared this."""
         self._sign_at = 0.0
         self._routes_left_out = 0
         self._has_marked_outdated = False
 
     def begin(self, record: OwnRecordWriter, on_disk: Iterable[Annex], now: float) -> None:
         self._writer = AnnexWriter(self._mesh, self._identity, record, on_disk)
-        self._writer.merge(self._replicated.values())
+        self.has_received_own = self._writer.merge(self._replicated.values())
         self._resume(self._writer)
         self._sign_at = now if self._writer.empty else now + RESTART_DELAY
 
@@ -87,9 +100,10 @@ class OwnAnnexes:
         self._replicated = message.facts.annexes.get(self._node, {})
         if self._writer is None or self._replicated is before:
             return False
-        has_newer = self._writer.merge(self._replicated.values())
+        own = message.facts.members.get(self._node)
+        has_newer = self._writer.merge(self._replicated.values(), own.record.floor if own else 0)
         if has_newer:
-            self.has_changes = True
+            self.has_changes = self.has_received_own = True
             self._sign_at = max(self._sign_at, now + CONFLICT_DELAY)
             self._resume(self._writer)
         return has_newer
@@ -97,9 +111,17 @@ class OwnAnnexes:
     def _resume(self, writer: AnnexWriter) -> None:
         """Restore the bodies that are stored only in annexes: the evicted devices, and the log of devices."""
         self._bodies[EVICTED] = self.body(EVICTED) or writer.body(EVICTED)
-        for label in device_log.LABELS:
-            if latest := max(self.body(label), writer.body(label), key=device_log.progress):
-                self._bodies[label] = latest
+        published_log = map(writer.body, device_log.LABELS)
+        self._bodies |= device_log.merge(map(self.body, device_log.LABELS), published_log)
+        self.awaits_devices |= any(map(_is_about_devices, writer.newest))
+
+    @property
+    def published(self) -> Mapping[str, Annex]:
+        """This node's newest annexes by label, whether this daemon has signed them or not."""
+        return self._writer.newest if self._writer is not None else {}
+
+    def published_bodies(self) -> dict[str, bytes]:
+        return {label: annex.body for label, annex in self.published.items() if annex.body}
 
     def body(self, label: str) -> bytes:
         return self._bodies.get(label, b"")
@@ -126,8 +148,8 @@ class OwnAnnexes:
         return any(body != self._writer.body(label) for label, body in self._bodies.items())
 
     def next_signing_at(self) -> float | None:
-        """When to call `sign_changes`. None if nothing has changed, or before `begin` and `set_advertisements`."""
-        is_ready = self._writer is not None and self._routing_state is not None
+        """When to call `sign_changes`. None if nothing has changed, or if some bodies are not known yet."""
+        is_ready = self._writer is not None and self._routing_state is not None and not self.awaits_devices
         return self._sign_at if is_ready and self.has_changes else None
 
     def sign_outdated_marks(self) -> tuple[bytes, ...]:
@@ -140,12 +162,15 @@ class OwnAnnexes:
         body = withheld_offers.with_outdated(self._writer.body(withheld_offers.LABEL), self._routing_state.outdated)
         return self._writer.sign_one(withheld_offers.LABEL, body)
 
-    def sign_changes(self, now: float) -> tuple[bytes, ...]:
-        """Sign the annexes that differ from the newest ones. Call this only when `next_signing_at` has come."""
+    def sign_changes(self, now: float, *, may_lack_own: bool = False, is_restored: bool = False) -> tuple[bytes, ...]:
+        """Sign the annexes that differ from the newest ones. Call this only when `next_signing_at` has come.
+
+        `may_lack_own`: some member has not answered since the start. `is_restored`: none has since a restore."""
         advertised = self._routing_state
         assert self._writer is not None and advertised is not None
         self.has_changes = False
-        bodies = {label: body for label, body in self._bodies.items() if body} | non_route_bodies(advertised)
+        self._bodies = {label: body for label, body in self._bodies.items() if body}
+        bodies = self._bodies | non_route_bodies(advertised)
 
         # The routes get the annexes that are left.
         routes = advertised.advertisements
@@ -154,7 +179,10 @@ class OwnAnnexes:
         self._routes_left_out = chosen.left_out
         bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
 
-        documents = self._writer.sign_changes(bodies)
+        # Only the list and the log have the changes that 2.0.0 has made since the backup.
+        documents = self._writer.sign_changes(
+            bodies, keeps_floor=may_lack_own, yields=lambda label: is_restored and _is_list_or_log(label)
+        )
         if documents:
             self._sign_at = now + MIN_INTERVAL
         return documents
@@ -174,7 +202,7 @@ class AnnexWriter:
         self._mesh = mesh
         self._identity = identity
         self._record = record
-        self._newest: dict[str, Annex] = {}
+        self.newest: dict[str, Annex] = {}
         """By label, on disk or about to be saved. Includes tombstones."""
         self.problems: list[Problem] = []
         """One for each wanted annex that cannot be signed."""
@@ -182,41 +210,54 @@ class AnnexWriter:
 
     @property
     def empty(self) -> bool:
-        return not any(annex.body for annex in self._newest.values())
+        return not any(annex.body for annex in self.newest.values())
 
     def body(self, label: str) -> bytes:
-        return self._newest[label].body if label in self._newest else b""
+        return self.newest[label].body if label in self.newest else b""
 
-    def merge(self, annexes: Iterable[Annex]) -> bool:
-        """Add existing annexes of this node. Returns whether any has a new label, or replaces an older one."""
-        has_newer = False
+    def merge(self, annexes: Iterable[Annex], floor: int = 0) -> bool:
+        """Add existing annexes of this node, and the `floor` of its replicated record. Returns whether any annex has a
+        new label, replaces an older one, or has become void."""
+        self._record.raise_floor(floor)
+        void = [label for label, annex in self.newest.items() if annex.counter < self._record.floor]
+        for label in void:
+            del self.newest[label]
+
+        has_newer = bool(void)
         for annex in annexes:
-            newest = self._newest.get(annex.label)
+            newest = self.newest.get(annex.label)
             is_newer = newest is None or annex.order > newest.order
             if is_newer and annex.counter >= self._record.floor:
-                self._newest[annex.label] = annex
+                self.newest[annex.label] = annex
                 self._record.raise_counter(annex.counter)
                 has_newer = True
         return has_newer
 
-    def sign_changes(self, bodies: Mapping[str, bytes]) -> tuple[bytes, ...]:
-        """Sign annexes and tombstones so that exactly `bodies` are in effect. Publish the result in its order."""
+    def sign_changes(
+        self, bodies: Mapping[str, bytes], keeps_floor: bool = False, yields: Callable[[str], bool] = lambda _: False
+    ) -> tuple[bytes, ...]:
+        """Sign annexes and tombstones so that exactly `bodies` are in effect. Publish the result in its order.
+
+        If it `keeps_floor`, tombstones stay while there is room. A label that `yields` gets the lowest counter that
+        replaces its annex, so that a newer one elsewhere still wins."""
         assert len(bodies) <= MAX_LIVE_ANNEXES
         wanted = self._filter_valid(bodies)
-        unwanted = sorted(self._newest.keys() - wanted.keys())
-        documents = [self._sign(label, b"") for label in unwanted if self.body(label)]
+        unwanted = sorted(self.newest.keys() - wanted.keys())
+        documents = [self._sign(label, b"", yields(label)) for label in unwanted if self.body(label)]
 
-        rewrite_all = len(unwanted) > MAX_TOMBSTONES
+        is_full = len(wanted) + len(unwanted) > MAX_ANNEXES
+        # Each collection signs all live annexes again, so it has to free at least as many.
+        is_worthwhile = len(unwanted) > max(MAX_TOMBSTONES, len(wanted))
+        rewrite_all = is_full or (is_worthwhile and not keeps_floor)
         if rewrite_all:
             # Other nodes drop annexes below the floor when they get the record that raises it. That record is published
             # after the annexes that are written here.
             self._record.raise_floor(self._record.counter + 1)
-            for label in unwanted:
-                del self._newest[label]
+            self.newest.clear()
 
         for label, body in wanted.items():
-            if rewrite_all or self.body(label) != body:
-                documents.append(self._sign(label, body))
+            if self.body(label) != body:
+                documents.append(self._sign(label, body, yields(label)))
         return tuple(documents)
 
     def sign_one(self, label: str, body: bytes) -> tuple[bytes, ...]:
@@ -224,11 +265,15 @@ class AnnexWriter:
         is_due = body != self.body(label) and label in self._filter_valid({label: body})
         return (self._sign(label, body),) if is_due else ()
 
-    def _sign(self, label: str, body: bytes) -> bytes:
+    def _sign(self, label: str, body: bytes, yields: bool = False) -> bytes:
         node = self._record.certified.node
-        counter = self._record.next_counter()
+        if yields and label in self.newest:
+            counter = self.newest[label].counter + 1
+            self._record.raise_counter(counter)
+        else:
+            counter = self._record.next_counter()
         document = seal_annex(self._mesh, node, label, counter, body, self._identity)
-        self._newest[label] = read_annex(document)
+        self.newest[label] = read_annex(document)
         return document.raw
 
     def _filter_valid(self, bodies: Mapping[str, bytes]) -> dict[str, bytes]:

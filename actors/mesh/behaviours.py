@@ -17,6 +17,7 @@ from actors.mesh.contacts import StoredContacts
 from actors.mesh.context import Behaviour, MeshContext
 from actors.mesh.devices.device_commands import DeviceCommands
 from actors.mesh.devices.device_expiry import DeviceExpiry
+from actors.mesh.devices.own_devices import OwnDevices
 from actors.mesh.devices.served_devices import ServedDevices
 from actors.mesh.failure_times import FailureTimes
 from actors.mesh.identity.key_rotation import KeyRotation
@@ -54,7 +55,8 @@ class Behaviours:
         rules_history = RulesHistory(context)
         self._codes = PublishedCodes(context)
         served = ServedDevices(context)
-        self.devices = DeviceCommands(context, served)
+        self.own_devices = OwnDevices(context, served)
+        self.devices = DeviceCommands(context, self.own_devices)
         self.remote = RemoteCommands(context)
         self.in_order: tuple[Behaviour, ...] = (
             self.renewer,
@@ -71,7 +73,8 @@ class Behaviours:
             SettingCopies(context),
             AccessAlarms(context),
             DeviceEvictionUpgrade(context),
-            DeviceExpiry(context, self.devices.announce),
+            self.own_devices,
+            DeviceExpiry(context, self.own_devices),
             served,
             self.remote,
             FailureTimes(context),
@@ -103,3 +106,4 @@ class Behaviours:
         self.profile.resume(on_disk.record)
         self.reflectors.resume(on_disk.record, now)
         self._codes.resume(on_disk.annexes)
+        self.own_devices.resume(on_disk.annexes)

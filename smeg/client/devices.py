@@ -64,8 +64,6 @@ class NewDeviceFields(Changed):
     name: str
     address: str
     expires: int
-    warning: NotRequired[str]
-    """Only from `export --static`, which has no `warnings`: see `AddedDevice`."""
 
 
 class NewFiles(NewDeviceFields):
@@ -478,10 +476,7 @@ def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     """Remove a device of this node. Returns None if it has no such device."""
     with suppress_codes("unknown-static", "static-needs-peer"):
         deleted = ask(DELETE_DEVICE({"mesh": mesh, "name": name}))
-        removed = RemovedDevice(name=deleted["name"], evicted=False, changed=deleted["changed"])
-        if "warning" in deleted:
-            removed["warning"] = deleted["warning"]
-        return removed
+        return RemovedDevice(name=deleted["name"], evicted=False, changed=deleted["changed"])
     return None
 
 

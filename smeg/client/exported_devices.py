@@ -37,8 +37,6 @@ def new_exported_device(
         shared = _shared_subnets(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
         plan["routes"] = [*plan["routes"], *shared]
         device = NewDeviceFields(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
-        if "warning" in added:
-            device["warning"] = added["warning"]
         yield device, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, zone)
     except BaseException:
         undo_add(ask, mesh, added["name"], public)

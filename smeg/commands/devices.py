@@ -44,7 +44,7 @@ class BackupPeer(TypedDict):
 
 class _ChangedDevice(Changed, Delivered):
     warning: NotRequired[str]
-    """Present if the change makes a backup's devices final, although members may have a newer list."""
+    """Only from another peer that runs 2.0.0, if the change makes its backup's devices final."""
 
 
 class DeviceAccess(TypedDict):

@@ -2,9 +2,9 @@
 
 import pytest
 
-from smeg.util.replacing import replace
 from tests.access.company import Company
 from tests.access.namesakes import with_two_phones
+from tests.mesh.added_devices import save_devices
 
 pytestmark = pytest.mark.slow
 
@@ -53,7 +53,7 @@ def test_a_device_that_its_peer_hides_is_banned():
 
     def restart_with(saved):
         peer.kill()
-        peer.disk.save_mesh(replace(peer.disk.load().meshes[0], devices=saved))
+        save_devices(peer, saved)
         peer.start()
         world.run(20)
 

@@ -10,10 +10,10 @@ from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 
 
-@pytest.mark.parametrize("command", ["device remove", "device disable", "device enable", "delete-static"])
+@pytest.mark.parametrize("command", ["device disable", "device enable"])
 def test_the_warning_of_a_restored_peer_is_shown(daemon: CannedDaemon, command: str) -> None:
     daemon.answers["list-devices"] = {"devices": []}
-    for name in ("delete-static", "disable-device", "enable-device"):
+    for name in ("disable-device", "enable-device"):
         daemon.answers[name] = {"name": "phone", "spare": None, "changed": True, "warning": "nobody has answered"}
     assert "warning: nobody has answered" in run(daemon, *command.split(), "paris", "phone").stderr
 

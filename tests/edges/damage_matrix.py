@@ -187,7 +187,7 @@ def _load_store(seen: Seen) -> None:
     known = {mesh.id for mesh in loaded.meshes} | loaded.damage.stopped | loaded.damage.retrying
     seen.access.update(("unmanaged", mesh) for mesh in set(os.listdir(INTACT / "meshes")) - known)
     for mesh in loaded.meshes:
-        seen.values[mesh.id] = replace(mesh, worked=()), secret_keys(mesh), mesh.manifest
+        seen.values[mesh.id] = replace(mesh, worked=(), device_states=()), secret_keys(mesh), mesh.manifest
         loss = _recovery(mesh).loss if mesh.manifest.was_damaged else None
         if loss is None:
             seen.access.add(("admits by", mesh.documents))

@@ -4,6 +4,7 @@ import os
 import signal
 
 from scenarios.real.hosts import World
+from smeg.documents.keys import wireguard_text
 from tests.edges.damage_matrix import add_files_of_other_programs
 from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import Node, all_at_once, wait_for
@@ -36,6 +37,8 @@ def node_with_full_state(world: World) -> Node:
     gate.call("exit", use=True, node="a" * 52, or_direct=False)
     gate.call("root-exported", mesh="home")
     gate.call("backup-written", meshes=[row["id"] for row in gate.call("list-meshes")["meshes"]])
+    gate.call("add-device", mesh="home", name="lost", wireguard=wireguard_text(b"l" * 32))
+    gate.call("delete-static", mesh="home", name="lost")
     gate.call("rotate-key", mesh="home", overlap=3600)
     state = gate.host.folder / "state"
     for name in ("former.key", "short-names.json"):

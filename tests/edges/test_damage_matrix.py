@@ -33,6 +33,7 @@ EXCEPTIONS = {
 LEFT_OUT_OF_BACKUPS = {
     "state.db-wal", "lock", "last-host", "machine.json", "sysctls.json", "exit.nft", "exit.nft.lifted", "ended.json",
     "endpoints", "api.token.sign-ins", "notify-added", "kill-switch-on", "kill-switch-lifted", "bridged.json",
+    "device-states.json",
 }  # fmt: skip
 
 

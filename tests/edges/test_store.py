@@ -17,6 +17,7 @@ from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
+from smeg.model.devices.device_states import record
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.util.replacing import replace
 from tests.edges.stores import ID, OTHER, codes, digest, everything, keep, load, mesh, opened, refused, seed
@@ -363,7 +364,9 @@ def test_a_failed_removal_of_the_last_unlisted_device_keeps_its_copy(tmp_path: P
     assert everything(tmp_path / "state" / "meshes") == saved
 
 
-def test_an_unfinished_recovery_of_devices_is_saved(tmp_path: Path) -> None:
-    restored = replace(mesh(), restored=5, copied_devices=b"digest", awaits_member=True)
+def test_an_unfinished_recovery_and_the_states_of_devices_are_saved(tmp_path: Path) -> None:
+    phone = with_devices("phone")
+    states = record((), {b"k" * 32: "stolen", phone.devices[0].wireguard: phone.devices[0]}, at=5)
+    restored = replace(phone, restored=5, awaits_member=True, device_states=states)
     keep(tmp_path / "state", restored)
     assert load(tmp_path / "state").meshes == (restored,)

@@ -37,7 +37,7 @@ from smeg.documents.signing import parse
 from smeg.errors import LocalError
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices import details as device_details
-from smeg.model.devices import device_list, device_log
+from smeg.model.devices import device_list, device_log, device_states, state_segments
 from smeg.model.devices import evictions as device_evictions
 from smeg.model.devices import handshake_reports as device_sightings
 from smeg.model.devices.files import FileInputs
@@ -181,9 +181,11 @@ class MeshWithLiar(World):
         proofs = {(self.mesh, liar.key): (self._admin.raw,)}
         admin = read_certificate(self._admin)
         event = device_log.DeviceEvent(device_log.DeviceChange.ADDED, WALL_START, "phone", phone, node_id(admin.key))
+        device = device_list.Device("phone", phone, device_list.NEVER, details)
         return {
+            **state_segments.encode_annexes(device_states.record((), {phone: device}, WALL_START), {}),
             **dict([device_log.append((), event)]),
-            **device_list.encode_annexes([device_list.Device("phone", phone, device_list.NEVER, details)]),
+            **device_list.encode_annexes([device]),
             **advertisement_labels.annex_bodies(self.mesh, offers, proofs, liar.identity),
             device_sightings.LABEL: device_sightings.body(
                 {phone: device_sightings.HandshakeReport(1, WALL_START, True)}

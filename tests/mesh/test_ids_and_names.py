@@ -10,6 +10,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import wireguard_text
 from smeg.documents.signed_settings import highest_versions
 from smeg.util.replacing import replace
+from tests.mesh.added_devices import save_devices
 from tests.mesh.worlds import quick_mesh, refusal
 
 pytestmark = pytest.mark.slow
@@ -78,7 +79,7 @@ def test_rules_stay_valid_whatever_names_a_member_takes() -> None:
     take_name(world, bad, "device", "phone")
     bad.kill()  # A daemon refuses the name of a member, so it comes from the disk.
     (stored,) = bad.disk.load().meshes
-    bad.disk.save_mesh(replace(stored, devices=(replace(stored.devices[0], name=good.name),)))
+    save_devices(bad, (replace(stored.devices[0], name=good.name),))
     bad.start()
     world.run(30.0)
     admin.ask("rules-apply", mesh="demo", text=text.replace("22", "80"), replace=True)

@@ -154,6 +154,14 @@ def test_all_annexes_may_change_at_once() -> None:
     assert len(author.elsewhere.sorted_annexes(NODE.key)) == MAX_LIVE_ANNEXES
 
 
+def test_annexes_below_a_floor_that_the_disk_has_lost_are_signed_again() -> None:
+    author = Author()
+    author.want({"stays": b"1"})
+    author.record.raise_counter(50)
+    assert author.own.merge((), floor=50)
+    assert [annex.counter for annex in author.want({"stays": b"1"})] == [51]
+
+
 def test_an_oversized_annex_is_reported_and_withdrawn_and_the_rest_is_published() -> None:
     author = Author()
     author.want({"grows": b"small", "other": b"1"})

@@ -19,3 +19,16 @@ def test_the_ring_keeps_the_latest_events_in_annexes_that_fit():
         bodies[label] = body
     assert device_log.read_events(bodies.values()) == events[-KEPT_EVENTS - 1 :]
     seal_annex(node_id(peer), peer, "a" * MAX_LABEL_BYTES, MAX_COUNTER, max(bodies.values(), key=len), seed)
+
+
+def test_two_continuations_of_a_log_keep_all_their_events():
+    events = [DeviceEvent(DeviceChange.ADDED, at, "phone", bytes(32)) for at in range(2 * SEGMENT_EVENTS)]
+
+    def segments(logged):
+        bodies = dict.fromkeys(device_log.LABELS, b"")
+        for event in logged:
+            bodies.update([device_log.append(bodies.values(), event)])
+        return bodies.values()
+
+    merged = device_log.merge(segments([*events[:5], *events[30:]]), segments(events[:30]))
+    assert device_log.read_events(merged.values()) == events

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from smeg.documents.keys import wireguard_text
 from smeg.edges.disk.mesh_folder import MeshFolder
 from tests.daemons.phones import Phone
 from tests.daemons.public_dns import PUBLIC_DNS, SITE, SITE_NAME, android_finds, linux_finds, start_public_dns
@@ -96,6 +97,39 @@ def test_an_admin_adds_a_device_at_a_peer_of_the_other_version(world, release, o
     phone.up(add_device(admin, versions["admin"], "phone"))
     for finds in (linux_finds, android_finds):
         resolves_and_connects(phone, finds, peer)
+
+
+def test_changes_by_both_versions_outlast_a_rollback_and_a_snapshot(world, release):
+    peer, old = nodes = [Node(world.host(name), world.wireguard()) for name in ("peer", "old")]
+    peer.start(*release)
+    old.start(*release)
+    form_mesh(nodes, "home")
+
+    def restart(version, command="true"):
+        peer.stop()
+        peer.host.run(["sh", "-ec", command])
+        peer.start(*version)
+        wait_for("it is active", lambda: [row["state"] for row in peer.call("list-meshes")["meshes"]] == ["active"], 30)
+
+    def names_at(node):
+        return "".join(sorted(row["name"] for row in node.call("list-devices", mesh="home")["devices"]))
+
+    def change(add, remove, result):
+        for name in add:
+            peer.call("add-device", mesh="home", name=name, wireguard=wireguard_text(name.encode() * 32))
+        for name in remove:
+            peer.call("delete-static", mesh="home", name=name)
+        wait_for_value("the devices", lambda: [names_at(node) for node in nodes], [result, result], 30)
+
+    change(add="ab", remove="", result="ab")
+    restart((), "cp -a state snapshot")
+    change(add="cde", remove="a", result="bcde")
+    restart(release)
+    change(add="f", remove="c", result="bdef")
+    restart(())
+    change(add="g", remove="d", result="befg")
+    restart((), "rm -r state; cp -a snapshot state")
+    change(add="h", remove="", result="befgh")
 
 
 def test_an_unlisted_device_survives_a_rollback_and_a_restore(world, release):

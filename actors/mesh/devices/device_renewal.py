@@ -36,13 +36,14 @@ def inherit_details(context: MeshContext, details: DeviceDetails, old: Device) -
 
 
 def _still_holds_ipv4(context: MeshContext, old: Device) -> bool:
-    """Checks `old` only against other peers' devices, because this node's published list may be outdated."""
+    """Takes this node's devices from its files, because its published list may be outdated."""
     own = context.directory.own
-    old_address = overlay_address(context.mesh, old.wireguard)
-    listed = context.facts.devices.items()
+    facts = context.facts
+    saved = {overlay_address(context.mesh, each.wireguard): (own, each) for each in context.committer.stored.devices}
+    listed = facts.devices.items()
     others = {address: (peer, device) for address, (peer, device) in listed if (device.primary_peer or peer) != own}
-    tenures = {**context.facts.device_tenures, old_address: context.facts.tenure_of_device(own, old)}
-    return old_address in device_addresses(context.facts.network, {**others, old_address: (own, old)}, tenures)
+    tenures = {**facts.device_tenures, **{address: facts.tenure_of_device(*each) for address, each in saved.items()}}
+    return overlay_address(context.mesh, old.wireguard) in device_addresses(facts.network, others | saved, tenures)
 
 
 def check_renewable(context: MeshContext, peer: NodeKey, old: Device, new_tags: Iterable[str]) -> None:

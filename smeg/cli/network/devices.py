@@ -218,7 +218,6 @@ def remove(settings: CliSettings, mesh: str, name: str) -> None:
 
     result = remove_device(settings.ask, mesh, name)
     show_done(settings, result, f"{name} is no longer in {mesh}")
-    show_warning(settings, result.get("warning"))
     if result["evicted"] and settings.machine_format is None:
         device = f"{result['name']} ({result.get('address')}) was a device of {result.get('peer')}"
         report("note", f"{device}, so it is evicted: its key is banned permanently")

@@ -11,8 +11,8 @@ manifest without a `mesh.json` proves a loss. Likewise, `mesh.json` names the ke
 
 import os
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
-from functools import partial
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from functools import lru_cache, partial
 from pathlib import Path
 from shutil import rmtree
 
@@ -28,6 +28,7 @@ from smeg.edges.disk.keyfiles import encode_key, parse_key, write_secret
 from smeg.edges.disk.mesh_description import PUBLIC_KEY_OF, ROTATION_KEYS, Description, encode, parse, secret_keys
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.devices.device_list import Device, read_devices, with_unlisted
+from smeg.model.devices.device_states import DeviceState, States, validated
 from smeg.model.storage.damage import Damage, Fault
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import StoredMesh
@@ -91,8 +92,12 @@ class MeshFolder:
             return None, found
 
         worked, _ = loader.load(self.path, files.ENDPOINTS, _parse_endpoints)
-        stored = description.to_mesh(secrets)
+        stored = replace(description.to_mesh(secrets), device_states=self._load_device_states())
         return replace(stored, devices=devices, worked=worked or (), manifest=manifest or Manifest()), found
+
+    def _load_device_states(self) -> States:
+        states, _ = loader.load(self.path, files.DEVICE_STATES, _parse_device_states)
+        return states or ()
 
     def repair(self, known: StoredMesh) -> None:
         """Rewrite `mesh.json` and the keys from memory, if they are damaged. Missing files may have been deleted on
@@ -198,6 +203,13 @@ class MeshFolder:
                 loader.remove(self.path, files.UNLISTED_DEVICES, _parse_unlisted)
         self._commit_staged_keys(parsed.public_keys())
 
+    def staged_device_states(self, states: States) -> AbstractContextManager[None]:
+        """Replace the states after the `with` block. Use it within `committing`: after a crash, they overrule the
+        devices in `mesh.json`."""
+        if states == self._load_device_states():
+            return nullcontext()
+        return loader.staged(self.path, files.DEVICE_STATES, _parse_device_states, msgspec.json.encode(states))
+
     def forget_root(self) -> None:
         """Delete the root key. Raises `LocalError` (`root-not-exported`) if it was not exported."""
         if not (self.path / EXPORTED).exists():
@@ -302,6 +314,14 @@ def _key_parser(stem: str, public_keys: Mapping[str, bytes]) -> loader.Parser[Se
 
 def _parse_unlisted(data: bytes) -> tuple[Device, ...]:
     return read_devices(orjson.loads(data), are_listed=False)
+
+
+@lru_cache(maxsize=2)  # Every save of a mesh reads the file.
+def _parse_device_states(data: bytes) -> States:
+    try:
+        return validated(msgspec.json.decode(data, type=tuple[DeviceState, ...]))
+    except msgspec.DecodeError as error:
+        raise ValueError(str(error)) from error
 
 
 def _parse_manifest(data: bytes) -> Manifest:

@@ -152,6 +152,9 @@ MESH_FILES = (
     UNLISTED_DEVICES := StateFile(
         "devices.json", Format.JSON, Policy.SETTING,
         "A copy of a peer's unlisted devices, in case `mesh.json` lacks them.", remedy="devices"),
+    DEVICE_STATES := StateFile(
+        "device-states.json", Format.JSON, Policy.CACHE,
+        "The last change of each of a peer's devices. The database has them, too.", in_backup=False),
     WIREGUARD_KEY := _key("wireguard.key", Policy.IDENTITY, "The WireGuard key.", "file", MESH_DAMAGED),
     PLANNED_KEY := _key("planned.key", Policy.SETTING, "The next WireGuard key during a rotation.", "rotation"),
     FORMER_KEY := _key("former.key", Policy.SETTING, "The previous WireGuard key during a rotation.", "rotation"),

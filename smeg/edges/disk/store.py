@@ -251,7 +251,7 @@ class Store:
             is_new = not folder.recover()
             try:
                 folder.stage(mesh)
-                with folder.committing(description):
+                with folder.committing(description), folder.staged_device_states(mesh.device_states):
                     if had_folder:
                         self._documents.replace(mesh.id, obsolete=(), documents=mesh.documents)
                     else:

@@ -71,6 +71,24 @@ def read_events(bodies: Iterable[bytes]) -> list[DeviceEvent]:
     return [event for body in sorted(bodies, key=progress) for event in read_body(body).events]
 
 
+def merge(ours: Iterable[bytes], theirs: Iterable[bytes]) -> dict[str, bytes]:
+    """The segments of two copies of a log, each in the order of `LABELS`. After a rollback of the peer, both may have
+    continued one segment. The longer version stays, and the other's events are appended."""
+    merged = {}
+    displaced: list[DeviceEvent] = []
+    for label, *versions in zip(LABELS, ours, theirs, strict=True):
+        shorter, merged[label] = sorted(versions, key=progress)
+        if read_body(shorter).number == read_body(merged[label]).number:
+            displaced += read_body(shorter).events
+
+    known = set(read_events(merged.values()))
+    for event in displaced:
+        if event not in known:
+            label, body = append(merged.values(), event)
+            merged[label] = body
+    return merged
+
+
 def append(bodies: Iterable[bytes], event: DeviceEvent) -> tuple[str, bytes]:
     """The label and the body of the annex that adds an event to a peer's segments."""
     last = read_body(max(bodies, key=progress, default=b""))

@@ -76,7 +76,7 @@ def why_without_ipv4(network: IPv4Network, device: Device) -> str:
     if address is None:
         return ""
     if address in network:
-        return f"its IPv4 address {address} belongs to the device of another peer"
+        return f"its IPv4 address {address} belongs to another device"
     return f"its IPv4 address {address} is not in the mesh's current network {network}"
 
 

@@ -10,6 +10,7 @@ from smeg.documents.profile import EMPTY_PROFILE, NodeProfile
 from smeg.documents.tokens import Contact
 from smeg.errors import Problem
 from smeg.model.devices.device_list import Device
+from smeg.model.devices.device_states import States
 from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
 from smeg.model.storage.manifest import Manifest
 
@@ -37,6 +38,8 @@ class StoredMesh:
     """All signed documents that are known: this node's own and those of others."""
     devices: tuple[Device, ...] = ()
     """The devices that this peer has added."""
+    device_states: States = field(default=(), repr=False)
+    """The last change of each of these devices, and of removed ones. They have their own file, which 2.0.0 keeps."""
     profile: NodeProfile = EMPTY_PROFILE
     """This node's alias, description and services in this mesh."""
     planned: PlannedKey | None = None
@@ -63,9 +66,6 @@ class StoredMesh:
     mesh was loaded: it has a file of its own, which only `SaveManifest` changes."""
     recent_rules: tuple[bytes, ...] = field(default=(), repr=False)
     """On an admin: the last two access rules in force outside a trial, compressed. An empty value means no rules."""
-    copied_devices: bytes = b""
-    """After a restore: the digest of the published list from which `devices` were copied. Any other published list is
-    newer, and replaces them. Empty once a command has changed a device."""
     awaits_member: bool = False
     """Whether no member has answered since the last restore."""
 

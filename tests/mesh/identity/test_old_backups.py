@@ -4,9 +4,14 @@ from typing import Any
 
 import pytest
 
+from actors.mesh.annexes import MAX_TOMBSTONES
+from actors.mesh.unheard_members import SETTLING_TIME
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import wireguard_text
+from smeg.model.devices.device_list import MAX_LISTED
+from smeg.model.devices.numbers import assignable_numbers
 from smeg.util.replacing import replace
+from tests.helpers.many_devices import with_many_devices
 from tests.mesh.worlds import DAY, codes, days_pass, formed_mesh
 
 pytestmark = pytest.mark.slow
@@ -28,11 +33,11 @@ def restart(world: World, host: Host) -> None:
     world.run(30.0)
 
 
-def add(world: World, host: Host, name: str, **options: Any) -> Any:
+def add(world: World, host: Host, name: str, seconds: float = 3.0, **options: Any) -> Any:
     added = host.ask(
         "add-device", mesh="demo", name=name, wireguard=wireguard_text(host.runtime.entropy(32)), **options
     )
-    world.run(3.0)
+    world.run(seconds)
     return added
 
 
@@ -45,11 +50,16 @@ def listed_devices(host: Host) -> set[str]:
     return {device.name for _, device in view.facts.at(host.runtime.wall()).devices.values()}
 
 
+def annexes_of(host: Host) -> Any:
+    (view,) = host.dashboard.meshes.values()
+    return view.facts.annexes[host.key]
+
+
 def row_of(host: Host, seen_by: Host) -> Any:
     return next(row for row in seen_by.dashboard.members("demo")["members"] if row["name"] == host.name)
 
 
-def restored_alone() -> tuple[World, Host, Host]:
+def restored_alone(is_marked: bool = True) -> tuple[World, Host, Host]:
     """The backup has a phone and a guest. The admin is off, and knows that a tablet has replaced the phone."""
     world = formed_mesh(2, repair_interval=10.0)
     admin, peer = world.hosts
@@ -59,7 +69,7 @@ def restored_alone() -> tuple[World, Host, Host]:
     peer.ask("delete-static", mesh="demo", name="phone")
     add(world, peer, "tablet")
     admin.kill()
-    restore(world, peer, backup)
+    restore(world, peer, backup, is_marked)
     return world, admin, peer
 
 
@@ -75,29 +85,71 @@ def test_a_newer_list_replaces_the_devices_of_a_backup_even_after_a_restart_or_a
     admin.start()
     world.run(120.0)
     assert saved_devices(peer) == listed_devices(peer) == listed_devices(admin) == {"tablet", *others}
-    admin.kill()
-    restart(world, peer)
-    assert "warning" not in add(world, peer, "laptop")
 
 
-@pytest.mark.parametrize("command", ["disable-device", "delete-static"])
-def test_a_command_makes_the_devices_of_a_backup_final_and_warns_of_that(command: str) -> None:
+def test_changes_on_a_restored_peer_are_merged_with_those_that_a_member_supplies_later() -> None:
     world, admin, peer = restored_alone()
-    restart(world, peer)
-    assert "warning" not in peer.ask("enable-device", mesh="demo", name="guest"), "this changes nothing"
-    assert "no member has answered" in peer.ask(command, mesh="demo", name="guest")["warning"]
-    assert "warning" not in add(world, peer, "laptop")
+    peer.ask("delete-static", mesh="demo", name="guest")
+    add(world, peer, "laptop")
     restart(world, peer)
     admin.start()
     world.run(120.0)
-    assert saved_devices(peer) - {"guest"} == listed_devices(admin) - {"guest"} == {"phone", "laptop"}
+    assert saved_devices(peer) == listed_devices(admin) == {"tablet", "laptop"}
 
 
-def test_a_restored_peer_without_other_members_warns_of_nothing() -> None:
-    world = formed_mesh(1)
-    (peer,) = world.hosts
-    restore(world, peer, peer.disk.copy())
-    assert "warning" not in add(world, peer, "phone")
+def test_a_rolled_back_peer_collects_no_tombstones_until_all_members_have_answered() -> None:
+    """A higher floor would void the annexes that only the admin has."""
+    world, admin, peer = restored_alone(is_marked=False)
+    world.run(SETTLING_TIME + 60.0)
+    for _ in range(MAX_TOMBSTONES):
+        add(world, peer, "laptop", seconds=0.0)
+        peer.ask("delete-static", mesh="demo", name="laptop")
+    assert len(annexes_of(peer)) > 2 * MAX_TOMBSTONES
+    admin.start()
+    world.run(SETTLING_TIME + 60.0)
+    add(world, peer, "laptop")
+    assert saved_devices(peer) == listed_devices(admin) == {"tablet", "guest", "laptop"}
+    assert len(annexes_of(peer)) < MAX_TOMBSTONES
+
+
+def test_of_two_merged_devices_with_one_ipv4_address_a_renewal_moves_the_later() -> None:
+    world = formed_mesh(2, repair_interval=10.0)
+    admin, peer = world.hosts
+    snapshot, key = peer.disk.copy(), bytes([1]) * 32
+    first = peer.ask("add-device", mesh="demo", name="phone", wireguard=wireguard_text(key))["ipv4"]
+    world.run(3.0)
+    admin.kill()
+    restore(world, peer, snapshot, is_marked=False)
+    # An address is chosen by the key, modulo the number of free ones.
+    free = assignable_numbers(peer.key, 2 * MAX_LISTED) - assignable_numbers(admin.key)
+    key = (int.from_bytes(key) + len(free)).to_bytes(32)
+    assert peer.ask("add-device", mesh="demo", name="mac", wireguard=wireguard_text(key))["ipv4"] == first
+    admin.start()
+    world.run(60.0)
+    assert peer.ask("renew-device", mesh="demo", name="mac", wireguard=wireguard_text(b"m" * 32))["ipv4"] != first
+    assert peer.ask("renew-device", mesh="demo", name="phone", wireguard=wireguard_text(b"p" * 32))["ipv4"] == first
+
+
+@pytest.mark.parametrize("is_changed", [False, True])
+def test_a_restored_peer_follows_the_list_that_the_last_release_has_published(is_changed: bool) -> None:
+    """That release numbers no changes."""
+    world = formed_mesh(2, repair_interval=10.0)
+    admin, peer = world.hosts
+    phone, tablet = with_many_devices(peer.disk.load().meshes[0], peer.key, 2).devices
+    disks = []
+    for device in (phone, tablet):
+        peer.kill()
+        peer.disk.save_mesh(replace(peer.disk.load().meshes[0], devices=(device,)))
+        peer.start()
+        world.run(30.0)
+        disks.append(peer.disk.copy())
+    admin.kill()
+    restore(world, peer, disks[0])
+    if is_changed:
+        add(world, peer, "laptop")
+    admin.start()
+    world.run(120.0)
+    assert saved_devices(peer) == listed_devices(admin) == {tablet.name, *["laptop"] * is_changed}
 
 
 @pytest.mark.parametrize(("number", "is_marked"), [(0, True), (1, True), (1, False)])
