@@ -4,8 +4,8 @@ That member is a *witness*: a peer other than the change's targets, or any such 
 the documents, and a repair request for them. Its response proves that it has accepted them, so this needs no message of
 its own.
 
-If no witness is online, or none responds in time, the reply has `delivered: false`. The change is then listed in the
-manifest and in `status`, and offered to the witnesses until one has it.
+If no witness is online, or none responds in time, the reply has `delivered: false`, and `status` shows the change. It
+is offered to the witnesses until one has it. The manifest lists it from the start, so that a crash does not end that.
 """
 
 from collections.abc import Collection, Iterator
@@ -33,6 +33,8 @@ from smeg.wire.payloads import PayloadKind, chunks
 ASKED_PEERS = 2
 FIRST_PAUSE, LONGEST_PAUSE = 1.0, 30.0
 """The bounds on the seconds between two offers of a change."""
+SHORT_WAIT = 1.0
+"""Replaces `DELIVERY_SECONDS` while the witnesses are silent, so that a series of commands waits only once."""
 
 
 class _Pending(Struct):
@@ -46,6 +48,10 @@ class _Pending(Struct):
     offers: int = 0
     offer_at: float | None = 0.0
     """None while no witness is online."""
+
+    @property
+    def is_confirmed(self) -> bool:
+        return not (self.keys or self.labels)
 
 
 class Deliveries:
@@ -64,14 +70,21 @@ class Deliveries:
         self._liveness = m.LivenessChanged(store.mesh, leader=None, pruned=frozenset())
         self._members = store.roster.members
         self._replies: list[m.Reply] = []
+        self._are_witnesses_silent = False
+        """Whether a wait has timed out, and no witness has confirmed anything since."""
 
     def add(self, delivery: Delivery, changes: StoreChanges, reply: m.Reply | None, now: float) -> None:
-        """A repeated command has no `changes`, and waits for those of the first."""
+        is_known = delivery in self._pending
         pending = self._pending.setdefault(delivery, _Pending())
+        if not (is_known or changes.changed or changes.annexes):
+            # The command found nothing to do, perhaps thanks to an undelivered one: `evict` cancels tokens, too.
+            for earlier in self._pending.values():
+                pending.keys |= earlier.keys
+                pending.labels |= earlier.labels
         pending.keys.update(changes.changed)
         pending.labels.update(annex.label for annex in changes.annexes)
         pending.replies += filter(None, [reply])
-        pending.deadline = now + DELIVERY_SECONDS
+        pending.deadline = now + (SHORT_WAIT if self._are_witnesses_silent else DELIVERY_SECONDS)
         pending.offers = 0
         pending.offer_at = now
 
@@ -88,6 +101,8 @@ class Deliveries:
         for pending in self._pending.values():
             if sender in pending.asked:
                 self._drop_confirmed(pending, frozenset(documents))
+                if pending.is_confirmed:
+                    self._are_witnesses_silent = False
 
     def _drop_confirmed(self, pending: _Pending, confirmed: frozenset[bytes]) -> None:
         """A place that is empty by now, as after garbage collection, needs no confirmation."""
@@ -114,12 +129,14 @@ class Deliveries:
         out: list[Outbox] = []
         for delivery, pending in list(self._pending.items()):
             self._drop_confirmed(pending, frozenset())
-            if not (pending.keys or pending.labels) or self._needs_no_witness(delivery, members):
+            if pending.is_confirmed or self._needs_no_witness(delivery, members):
                 self._answer(self._pending.pop(delivery), is_delivered=True)
                 continue
             if schedule.is_due(pending.offer_at):
                 out += self._offer(pending, self._choose_witnesses(delivery, members), schedule.now)
-            if pending.offer_at is None or schedule.is_due(pending.deadline):
+            has_timed_out = schedule.is_due(pending.deadline)
+            self._are_witnesses_silent |= has_timed_out
+            if has_timed_out or pending.offer_at is None:
                 pending.is_overdue = True
                 self._answer(pending, is_delivered=False)
         return out
@@ -178,12 +195,12 @@ class Deliveries:
 
     @property
     def undelivered(self) -> tuple[Undelivered, ...]:
-        overdue = ((delivery, pending) for delivery, pending in self._pending.items() if pending.is_overdue)
-        return tuple(Undelivered(key, tuple(sorted(each.keys)), tuple(sorted(each.labels))) for key, each in overdue)
+        pending = self._pending.items()
+        return tuple(Undelivered(key, tuple(sorted(each.keys)), tuple(sorted(each.labels))) for key, each in pending)
 
     @property
     def problem(self) -> Problem | None:
-        changes = [each.delivery.what for each in self.undelivered]
+        changes = [delivery.what for delivery, pending in self._pending.items() if pending.is_overdue]
         if not changes:
             return None
         message = f"saved on this machine, but not yet in force in {self._mesh_name}: {first_few(changes)}"

@@ -5,6 +5,7 @@ followed by a *barrier*: a request with a nonce, which the partner echoes. The c
 complete when the newest barrier has returned.
 """
 
+from collections import Counter
 from random import Random
 
 from actors.membership.mailbox import Outbox
@@ -17,7 +18,7 @@ from smeg.util.schedule import Schedule
 from smeg.wire.payloads import PayloadKind
 
 RETRY_AFTER = 2.0
-"""Seconds of silence after which the repair begins again, perhaps with another partner."""
+"""Seconds of silence after which the repair begins again, with another partner if there is one."""
 
 
 class Sync:
@@ -29,6 +30,7 @@ class Sync:
         self._random = random
         self._deadlines: list[tuple[m.Request, float]] = []
         self._partner: NodeKey | None = None
+        self._attempts: Counter[NodeKey] = Counter()
         self._nonce = b""
         self._has_described = False
         """Whether the partner has begun to compare. Its rate limit may drop the opening, and pass the barrier."""
@@ -44,17 +46,20 @@ class Sync:
             self._results.append(m.Synced(self._store.mesh, request, has_answer=False))
         if not self._deadlines:
             self._partner = None
+            self._attempts.clear()
             return []
         if self._partner is not None and not schedule.is_due(self._open_at):
             return []
 
         rings = self._store.roster.members.rings
-        # A peer first, because clients hear of a change later.
-        partners = rings.neighbouring_peers(self._own, offline) or rings.clients_of(self._own, offline)
+        peers = rings.neighbouring_peers(self._own, offline)
+        # Peers first, because clients hear of a change later.
+        partners = [*self._random.sample(peers, len(peers)), *rings.clients_of(self._own, offline)]
         if not partners:
             self._finish(has_answer=False)
             return []
-        partner = self._partner = self._random.choice(partners)
+        partner = self._partner = min(partners, key=self._attempts.__getitem__)
+        self._attempts[partner] += 1
         self._has_described = False
         self._open_at = schedule.now + RETRY_AFTER
         schedule.wake_at(self._open_at)
@@ -83,6 +88,7 @@ class Sync:
         self._results += (m.Synced(self._store.mesh, request, has_answer) for request, _ in self._deadlines)
         self._deadlines = []
         self._partner = None
+        self._attempts.clear()
 
     def take_results(self) -> list[m.Synced]:
         results, self._results = self._results, []
