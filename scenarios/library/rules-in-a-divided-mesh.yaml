@@ -21,7 +21,7 @@ expect:
   always: [no-live-node-pruned]
   eventually:
     - unreachable: {hosts: here, to: here}
-      within: 2 s
+      within: 12 s  # The admin first tries to sync, perhaps with members that are cut off.
       after: ban
     - unreachable: {hosts: there, to: there}
       within: 30 s

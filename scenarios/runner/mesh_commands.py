@@ -89,7 +89,7 @@ class MeshCommands:
                     self._request(founder, "admin-add", mesh=mesh, node=host)
             case a.Rules(allow):
                 admin = hosts[0] if hosts else founder
-                self._request(admin, "rules-apply", mesh=mesh, text=RULES[allow], replace=True)
+                self._request(admin, "rules-apply", mesh=mesh, text=RULES[allow], replace=True, offline=True)
             case a.Serve():
                 service = {"name": SERVICE_NAME, "providers": list(hosts), "ports": [SERVICE_PORT], "replace": True}
                 self._request(founder, "add-service-address", self._service_added, mesh=mesh, **service)

@@ -10,6 +10,7 @@ from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.client.connections import Connections, connections_of
 from smeg.client.rules_undo import preview_previous, restore_previous
+from smeg.client.rules_wait import await_enforcement
 from smeg.commands.declaration import Http
 from smeg.commands.rules import (
     ALLOWED,
@@ -19,6 +20,8 @@ from smeg.commands.rules import (
     RULES_APPLY,
     RULES_CHECK,
     RULES_PREVIEW,
+    RULES_REMOVE,
+    RULES_UNDO,
     Allowed,
     AppliedRules,
     ApplyRulesRequest,
@@ -29,7 +32,7 @@ from smeg.commands.rules import (
     ProposedRules,
     RulesText,
 )
-from smeg.commands.values import Constraints, InMesh, NodeRef
+from smeg.commands.values import Constraints, InMesh, MayBeOffline, NodeRef, OfflineInMesh
 from smeg.errors import LocalError
 
 router = APIRouter()
@@ -126,18 +129,32 @@ class Trial(TypedDict):
     """Roll the rules back after this time, unless an admin confirms them."""
 
 
-class NewRules(ProposedRules, Trial):
+class NewRules(ProposedRules, Trial, MayBeOffline):
     pass
 
 
 @operation(router, Http("PUT /meshes/{mesh}/rules"))
 def apply_rules(daemon: Daemon, arguments: NewRules) -> AppliedRules:
-    """Apply new rules. Needs the mesh's admin key on this node."""
+    """Apply new rules, and wait for the online members. Needs the mesh's admin key on this node."""
     # `trial` is the command's name for `confirm_within`. The daemon fills `meshes` with its meshes' names, by id.
     trial = arguments.get("confirm_within")
     request = ApplyRulesRequest(mesh=arguments["mesh"], text=arguments["text"], trial=trial, meshes={})
     proposed: ProposedRules = arguments
-    return daemon.ask(RULES_APPLY({**request, **proposed}))
+    applied = daemon.ask(RULES_APPLY({**request, **proposed, "offline": arguments.get("offline", False)}))
+    return await_enforcement(daemon.ask, arguments["mesh"], applied, trial)
+
+
+@operation(router, Http("POST /meshes/{mesh}/rules/undo", query=("offline",)))
+def undo_rules(daemon: Daemon, arguments: OfflineInMesh) -> AppliedRules:
+    """Roll back the rules that are on trial now."""
+    return await_enforcement(daemon.ask, arguments["mesh"], daemon.ask(RULES_UNDO(arguments)))
+
+
+@operation(router, Http("DELETE /meshes/{mesh}/rules"))
+def remove_rules(daemon: Daemon, arguments: OfflineInMesh) -> AppliedRules:
+    """Remove all rules, which allows all traffic except from guests."""
+    removed = daemon.ask(RULES_REMOVE({"mesh": arguments["mesh"], "offline": arguments.get("offline", False)}))
+    return await_enforcement(daemon.ask, arguments["mesh"], removed)
 
 
 class CheckedPreviousRules(TypedDict):
@@ -157,7 +174,7 @@ def previous_rules(daemon: Daemon, arguments: InMesh, request: Request) -> Check
     return {"text": previous["text"], "replaces": previous["replaces"], "check": _for_client(checked, request)}
 
 
-class RestoreRequest(InMesh, Trial):
+class RestoreRequest(OfflineInMesh, Trial):
     replaces: Annotated[int, Constraints(low=0, high=MAX_RULES_VERSION, example=1)]
     """The version of the current rules. The request is refused if another one is in force."""
 
@@ -165,7 +182,10 @@ class RestoreRequest(InMesh, Trial):
 @operation(router, Http("POST /meshes/{mesh}/rules/restore"))
 def restore_rules(daemon: Daemon, arguments: RestoreRequest) -> AppliedRules:
     """Return to the previous rules, outside a trial. Needs the mesh's admin key on this node."""
-    return restore_previous(daemon.ask, arguments["mesh"], arguments["replaces"], arguments.get("confirm_within"))
+    mesh = arguments["mesh"]
+    trial = arguments.get("confirm_within")
+    restored = restore_previous(daemon.ask, mesh, arguments["replaces"], trial, arguments.get("offline", False))
+    return await_enforcement(daemon.ask, mesh, restored, trial)
 
 
 @operation(router, Http("GET /allowed"))

@@ -10,7 +10,7 @@ from smeg.client.ipv4 import disable_ipv4, enable_ipv4
 from smeg.client.sharing import SharedSubnet, share_network
 from smeg.commands.declaration import Http
 from smeg.commands.shares import SHARES, UNSHARE, ShareList, SubnetArguments
-from smeg.commands.values import Changed, Constraints, InMesh, NoArguments
+from smeg.commands.values import Changed, Constraints, NoArguments, OfflineInMesh
 
 router = APIRouter()
 _MapTo = TypedDict("_MapTo", {"as": NotRequired[Annotated[str, Constraints("subnet", example="10.201.0.0/24")] | None]})
@@ -34,7 +34,7 @@ class Shared(SharedSubnet, ShareList):
     """The outcome of sharing a subnet, with the list of all shared subnets."""
 
 
-class EnableIpv4Request(InMesh):
+class EnableIpv4Request(OfflineInMesh):
     range: NotRequired[Annotated[str, Constraints("ipv4 network", example="10.20.0.0/16")] | None]
     """The IPv4 network of the mesh."""
 
@@ -63,16 +63,17 @@ def unshare(daemon: Daemon, arguments: SubnetArguments) -> ChangedShares:
     return _with_share_list(daemon, daemon.ask(UNSHARE(arguments)))
 
 
-@operation(router, Http("PUT /meshes/{mesh}/ipv4", name="ask_for_ipv4", query=("range",)))
+@operation(router, Http("PUT /meshes/{mesh}/ipv4", name="ask_for_ipv4", query=("range", "offline")))
 def enable_mesh_ipv4(daemon: Daemon, arguments: EnableIpv4Request) -> ChangedShares:
     """Give all members IPv4 addresses."""
-    return _with_share_list(daemon, enable_ipv4(daemon.ask, arguments["mesh"], arguments.get("range") or ""))
+    signed = enable_ipv4(daemon.ask, arguments["mesh"], arguments.get("range") or "", arguments.get("offline", False))
+    return _with_share_list(daemon, signed)
 
 
 @operation(router, Http("DELETE /meshes/{mesh}/ipv4", name="ask_for_none"))
-def disable_mesh_ipv4(daemon: Daemon, arguments: InMesh) -> ChangedShares:
+def disable_mesh_ipv4(daemon: Daemon, arguments: OfflineInMesh) -> ChangedShares:
     """Turn IPv4 off. Members keep their addresses while one of them shares an IPv4 subnet or requests IPv4."""
-    return _with_share_list(daemon, disable_ipv4(daemon.ask, arguments["mesh"]))
+    return _with_share_list(daemon, disable_ipv4(daemon.ask, arguments["mesh"], arguments.get("offline", False)))
 
 
 def _with_share_list(daemon: Daemon, result: Changed) -> ChangedShares:

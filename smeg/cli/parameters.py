@@ -41,6 +41,9 @@ def config_option[F: Callable[..., Any]](command: F) -> F:
 
 
 owner_option = click.option("--owner", metavar="NAME", help="The person who owns it, for `user:NAME` in the ACL.")
+offline_option = click.option(
+    "--offline", is_flag=True, help="Proceed even if no member answers, which may overwrite another admin's change."
+)
 
 
 def output_option[F: Callable[..., Any]](text: str) -> Callable[[F], F]:

@@ -35,7 +35,7 @@ USAGE = 2
 UNHEALTHY = 3
 """The command ran, and found a problem."""
 INTERRUPTED = 130
-_COLOURS = {"error": "red", "hint": "cyan", "done": "green"}
+_COLOURS = {"error": "red", "hint": "cyan", "done": "green", "pending": "yellow"}
 _DEFAULT_HINT = "`smeg-cli status` shows whether smeg-node has a problem"
 
 
@@ -83,6 +83,18 @@ class Program(SectionedGroup):
         if advice:
             ctx.fail(advice)
         return super().resolve_command(ctx, args)
+
+    def invoke(self, ctx: click.Context) -> Any:
+        status = super().invoke(ctx)
+        if not ctx.ensure_object(CliSettings).is_undelivered:
+            return status
+        # Imported late: a command that succeeds does not need it.
+        from smeg.problems.members import NOT_DELIVERED
+
+        problem = NOT_DELIVERED.problem("the change is saved here, but not yet in force: no member has confirmed it")
+        report("problem", problem.message)
+        report("hint", f"`smeg-cli status` shows this problem, too; {problem.hint}")
+        return UNHEALTHY
 
     def main(
         self,
@@ -174,7 +186,15 @@ def _problem_and_exit_status(error: Exception) -> tuple[Problem, int]:
 
 def report(label: str, text: str) -> None:
     """Print `label: text` on standard error, with join tokens redacted and control characters escaped."""
+    if label == "done" and _is_undelivered():
+        label = "pending"
     print_labelled(label, without_token(text), _COLOURS.get(label, "cyan"), err=True)
+
+
+def _is_undelivered() -> bool:
+    context = click.get_current_context(silent=True)
+    settings = context.find_object(CliSettings) if context else None
+    return settings is not None and settings.is_undelivered
 
 
 def show_warning(settings: CliSettings, warning: str | None) -> None:

@@ -41,6 +41,8 @@ class CliSettings:
     """Whether the command has found that this node is in at most one mesh."""
     has_asked: bool = False
     """Whether the command has sent a request, and a daemon was there to receive the last one."""
+    is_undelivered: bool = False
+    """Whether the command has shown a result with `delivered: false`. Then nothing is reported as done."""
 
     def timeout_or(self, default: float) -> float:
         return default if self.timeout is None else self.timeout
@@ -81,6 +83,7 @@ class CliSettings:
             raise
 
     def show[R: Fields](self, result: R, view: Callable[[R], None]) -> None:
+        self.is_undelivered |= result.get("delivered") is False
         if self.machine_format is None:
             view(result)
         else:

@@ -42,8 +42,8 @@ from smeg.commands.devices import (
 )
 from smeg.commands.exits import EXITS
 from smeg.commands.invitations import GUEST_INHERITED, NewcomerOptions
-from smeg.commands.members import EVICT, MEMBERS, DeviceRow
-from smeg.commands.values import Changed, ProblemRow, problem_row
+from smeg.commands.members import EVICT, MEMBERS, DeviceRow, Evicted
+from smeg.commands.values import Changed, Delivered, ProblemRow, joint_delivery, problem_row
 from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import MAX_ENDPOINTS, parse_endpoint
 from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
@@ -66,7 +66,7 @@ class NewDeviceFields(Changed):
     expires: int
 
 
-class NewFiles(NewDeviceFields):
+class NewFiles(NewDeviceFields, Delivered):
     ipv4: str
     via: str
     """The name of the device's peer."""
@@ -366,6 +366,8 @@ def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) ->
         "remarks": [*warnings, *notes(plan)],
         "changed": True,
     }
+    if "delivered" in added:
+        files["delivered"] = added["delivered"]
     if spare := added.get("spare", plan.device.get("spare")):
         endpoint = best_endpoint(map(parse_endpoint, spare["endpoints"]))
         files["spare"] = spare["name"]
@@ -399,7 +401,7 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
     peer = row["first_peer"]
     with suppress_codes("not-an-admin"):
         evicted = ask(EVICT({"mesh": mesh, "node": address}))
-        return RemovedDevice(name=name, evicted=True, address=address, peer=peer, changed=evicted["changed"])
+        return _as_removed(evicted, name, address, peer)
     hint = f"run `smeg-cli device remove {mesh} {name}` on {peer}, or on an admin"
     raise LocalError("not-an-admin", f"{name} is a device of {peer}, and this node is not an admin", hint)
 
@@ -476,7 +478,8 @@ def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     """Remove a device of this node. Returns None if it has no such device."""
     with suppress_codes("unknown-static", "static-needs-peer"):
         deleted = ask(DELETE_DEVICE({"mesh": mesh, "name": name}))
-        return RemovedDevice(name=deleted["name"], evicted=False, changed=deleted["changed"])
+        removed = RemovedDevice(name=deleted["name"], evicted=False, changed=deleted["changed"])
+        return {**removed, **joint_delivery(deleted)}
     return None
 
 
@@ -502,9 +505,12 @@ def _try_evict_absent(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
 
     row = found[0]
     evicted = ask(EVICT({"mesh": mesh, "node": row["id"]}))
-    return RemovedDevice(
-        name=row["name"], evicted=True, address=row["id"], peer=row["peer"], changed=evicted["changed"]
-    )
+    return _as_removed(evicted, row["name"], row["id"], row["peer"])
+
+
+def _as_removed(evicted: Evicted, name: str, address: str, peer: str) -> RemovedDevice:
+    removed = RemovedDevice(name=name, evicted=True, address=address, peer=peer, changed=evicted["changed"])
+    return {**removed, **joint_delivery(evicted)}
 
 
 def _find_device(rows: Iterable[DeviceRow], name: str) -> DeviceRow:

@@ -22,9 +22,9 @@ _FIRST_ADDRESS_SECONDS = 2.0
 """How long a new member waits for its address. It is short, because the mesh may have no IPv4."""
 
 
-def enable_ipv4(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
+def enable_ipv4(ask: Ask, mesh: str, network: str, offline: bool) -> SignedIpv4Network:
     """Give all members IPv4 addresses. For `network` and the result, see `sign_ipv4_network`. Raises `LocalError`."""
-    signed = sign_ipv4_network(ask, mesh, network)
+    signed = sign_ipv4_network(ask, mesh, network, offline)
     if signed["range"]:  # This node is an admin.
         return signed
     allowed_in = {each["id"] for each in ask(SHARES({}))["meshes"] if each["may_ask_for_ipv4"]}
@@ -35,19 +35,19 @@ def enable_ipv4(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
     return {"range": "", "changed": ask(IPV4({"on": True}))["changed"]}
 
 
-def disable_ipv4(ask: Ask, mesh: str) -> SignedIpv4Network:
+def disable_ipv4(ask: Ask, mesh: str, offline: bool) -> SignedIpv4Network:
     """Undo `enable_ipv4`. The result is as in `sign_ipv4_network`. Raises `LocalError`."""
-    signed = sign_ipv4_network(ask, mesh, NO_IPV4)
+    signed = sign_ipv4_network(ask, mesh, NO_IPV4, offline)
     withdrawal = ask(IPV4({"on": False}))
     return {**signed, "changed": withdrawal["changed"] or signed["changed"]}
 
 
-def sign_ipv4_network(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
+def sign_ipv4_network(ask: Ask, mesh: str, network: str, offline: bool = False) -> SignedIpv4Network:
     """Sign the IPv4 network of a mesh: a prefix, `NO_IPV4`, or "" to keep it. On a non-admin, a prefix raises
     `LocalError`. The other two return an empty `range`, so that the caller can publish or withdraw a request."""
     tolerated = ["not-an-admin"] if network in (_CURRENT_NETWORK, NO_IPV4) else []
     with suppress_codes(*tolerated):
-        signed = ask(SET_IPV4({"mesh": mesh, "range": network}))
+        signed = ask(SET_IPV4({"mesh": mesh, "range": network, "offline": offline}))
         return {"range": signed["range"], "changed": signed["changed"]}
     return {"range": "", "changed": False}
 

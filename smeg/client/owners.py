@@ -18,7 +18,7 @@ from smeg.commands.owners import (
     OwnedToken,
 )
 from smeg.commands.rules import RULES_BRIEF
-from smeg.commands.values import Changed, ProblemRow, problem_row
+from smeg.commands.values import Changed, Delivered, ProblemRow, joint_delivery, problem_row
 from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.model.settings.owners import GUEST, SIGNED_IN, WHO_IS_WHO, Owner, is_called
 from smeg.util.dns_labels import label_or_text
@@ -42,7 +42,7 @@ class EvictedMachines(Changed):
     warnings: list[ProblemRow]
 
 
-class EvictedOwner(EvictedMachines):
+class EvictedOwner(EvictedMachines, Delivered):
     cancelled_tokens: list[str]
     removed_admins: list[RemovedAdmin]
     """The admin roles that no eviction has ended, such as that of a machine which has another owner now."""
@@ -119,11 +119,12 @@ def remaining_rules(lines: Iterable[NamingLine]) -> Iterator[Problem]:
 def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> EvictedOwner:
     """End a person's reach, cancel her tokens, and then evict her machines, also one that has joined meanwhile."""
     failures = []
+    replies: list[Delivered] = []
     ended_reach = []
     held: list[OwnedMachine | OwnedToken] = [*access.machines, *access.tokens]
     if access.reach is not None or any(GUEST in each["tags"] for each in held):
         try:
-            ask(END_REACH({"mesh": mesh, "owner": access.id}))
+            replies.append(ask(END_REACH({"mesh": mesh, "owner": access.id})))
             ended_reach = access.reach["reach"] if access.reach else []
         except LocalError as error:
             failures.append(failure_row("the reach", error))
@@ -131,7 +132,7 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
     cancelled = []
     for token in access.tokens:
         try:
-            cancelled.append(ask(CANCEL_TOKEN({"mesh": mesh, "token": token["id"]}))["id"])
+            cancelled.append(ask(CANCEL_TOKEN({"mesh": mesh, "token": token["id"]})))
         except LocalError as error:
             failures.append(failure_row(f"the token {token['id']}", error))
 
@@ -158,11 +159,12 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
     changed = result["changed"] or bool(cancelled or removed or ended_reach)
     return {
         **result,
-        "cancelled_tokens": cancelled,
+        "cancelled_tokens": [each["id"] for each in cancelled],
         "removed_admins": removed,
         "ended_reach": ended_reach,
         "rules": rules,
         "changed": changed,
+        **joint_delivery(*replies, *cancelled, *result["evictions"], *removed),
     }
 
 

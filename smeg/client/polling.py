@@ -4,6 +4,7 @@ import time
 from collections.abc import Iterator
 
 _MAX_SIGNAL_DELAY = 0.1
+_SHORTEST_PAUSE = 0.02
 
 
 def poll_until(deadline: float, interval: float = 0.1) -> Iterator[None]:
@@ -16,6 +17,15 @@ def poll_until(deadline: float, interval: float = 0.1) -> Iterator[None]:
 
 def poll_for(seconds: float, interval: float = 0.1) -> Iterator[None]:
     return poll_until(time.monotonic() + seconds, interval)
+
+
+def poll_with_backoff(seconds: float) -> Iterator[float]:
+    """Yields the seconds that have passed: at once, and then after a tenth of them again, until `seconds` are over."""
+    start = time.monotonic()
+    yield 0.0
+    while (elapsed := time.monotonic() - start) < seconds:
+        time.sleep(max(elapsed / 10, _SHORTEST_PAUSE))
+        yield time.monotonic() - start
 
 
 def interruptible_sleep(seconds: float) -> None:

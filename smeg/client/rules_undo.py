@@ -40,7 +40,7 @@ def restoring_request(mesh: str, previous: PreviousRules) -> ApplyRulesRequest |
     return request
 
 
-def restore_previous(ask: Ask, mesh: str, replaces: int, trial: int | None = None) -> AppliedRules:
+def restore_previous(ask: Ask, mesh: str, replaces: int, trial: int | None, offline: bool) -> AppliedRules:
     """Replace version `replaces` with the rules before it. Raises `LocalError` if another version is in force."""
     previous = ask(PREVIOUS_RULES({"mesh": mesh}))
     if previous["replaces"] != replaces:
@@ -48,7 +48,7 @@ def restore_previous(ask: Ask, mesh: str, replaces: int, trial: int | None = Non
         raise LocalError("rules-changed", message, "look at the current rules, then undo again")
     request = restoring_request(mesh, previous)
     if request is not None:
-        return ask(RULES_APPLY({**request, "trial": trial}))
+        return ask(RULES_APPLY({**request, "trial": trial, "offline": offline}))
     if trial:
         raise LocalError("bad-argument", "the mesh had no rules before, and a removal cannot be put on trial")
-    return ask(RULES_REMOVE({"mesh": mesh}))
+    return ask(RULES_REMOVE({"mesh": mesh, "replaces": replaces, "offline": offline}))

@@ -123,17 +123,28 @@ RULES_LOADED = Command(
 )  # fmt: skip
 
 
-class GuestFilters(TypedDict):
+class LaggingMembers(TypedDict):
     waiting: int
-    """How many online members may still admit the mesh's whole prefix, which has a new guest's address too."""
+    """How many online members have not confirmed a change."""
     first: list[EnforcingMember]
     """The first few of them."""
     offline: str
-    """The offline members that may admit it, as an abridged list of names. Empty if there are none."""
+    """The offline members that have not either, as an abridged list of names. Empty if there are none."""
 
 
+class RulesProgress(LaggingMembers):
+    failed: int
+    """How many of the `waiting` members report a problem. They come `first`."""
+    report_delay: float
+    """The seconds by which a member of this mesh may delay its report."""
+
+
+RULES_PROGRESS = Command(
+    "rules-progress", InMesh, RulesProgress, "The members that have not confirmed that they enforce the newest rules.",
+    actor="control", access="viewers", requires=("members",),
+)  # fmt: skip
 GUEST_FILTERS = Command(
-    "guest-filters", InMesh, GuestFilters, "The members that have not confirmed that they limit guests.",
+    "guest-filters", InMesh, LaggingMembers, "The members that have not confirmed that they limit guests.",
     actor="control", access="viewers", requires=("members",),
 )  # fmt: skip
 
@@ -236,6 +247,15 @@ class AppliedRules(Changed, Delivered):
     already: NotRequired[bool]  # The same rules were in force before the request.
     overwritten: NotRequired[int]
     """The version that was replaced, if this admin had signed it after the version on which the rules are based."""
+    problem: NotRequired[ProblemRow]
+    """Present if this host or an online member has failed to load the rules, or has not confirmed them in time."""
+    warning: NotRequired[ProblemRow]
+    """Names the members that were not waited for: offline ones, and during a trial also slow ones."""
+
+
+class RemoveRulesRequest(OfflineInMesh):
+    replaces: NotRequired[Annotated[int, Constraints(low=0, high=MAX_RULES_VERSION, example=1)]]
+    """Refuse the removal after any change since this version."""
 
 
 RULES_APPLY = Command(
@@ -252,13 +272,11 @@ RULES_CONFIRM = Command(
 RULES_UNDO = Command(
     "rules-undo", OfflineInMesh, AppliedRules, "Roll back the rules that are on trial now.",
     actor="mesh", effect="update", requires=("documents", "sync"),
-    http=Http("POST /meshes/{mesh}/rules/undo", "undo_rules"),
     timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 RULES_REMOVE = Command(
-    "rules-remove", OfflineInMesh, AppliedRules, "Remove all rules, which allows all traffic except from guests.",
+    "rules-remove", RemoveRulesRequest, AppliedRules, "Remove all rules, which allows all traffic except from guests.",
     actor="mesh", effect="update", requires=("documents", "sync"),
-    http=Http("DELETE /meshes/{mesh}/rules", "remove_rules"),
     timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 

@@ -66,6 +66,12 @@ class Delivered(TypedDict):
     other member has confirmed it. The daemon keeps trying."""
 
 
+def joint_delivery(*replies: Delivered) -> Delivered:
+    """The field `delivered` for a result that is made of these replies."""
+    known = [reply["delivered"] for reply in replies if "delivered" in reply]
+    return {"delivered": all(known)} if known else {}
+
+
 class MayBeOffline(TypedDict):
     offline: NotRequired[bool]
     """Replace the value even if no member answers. That overwrites any change by another admin that is unknown here."""

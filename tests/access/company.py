@@ -45,14 +45,16 @@ class Machine(Member):
 
     def cli(self, *argv, input=None):
         """The simulator's console takes the place of the control socket."""
-        with patch("smeg.edges.control.send", self._send), patch("smeg.client.rules_wait.poll_for", self.poll_for):
+        polling = patch("smeg.client.rules_wait.poll_with_backoff", self.poll_for)
+        with patch("smeg.edges.control.send", self._send), polling:
             return CliRunner().invoke(main, argv, input=input, catch_exceptions=False)
 
     def poll_for(self, seconds):
         """Simulated time passes while a command waits."""
-        for _ in range(int(seconds)):
-            yield
+        yield 0
+        for elapsed in range(1, int(seconds) + 1):
             self.world.run(1)
+            yield elapsed
 
     def _send(self, path, call, timeout):
         arguments = {name: value for name, value in call.arguments.items() if value is not None}
@@ -95,8 +97,11 @@ class Machine(Member):
         return json.loads(done.stdout)
 
     def does(self, *argv, input=None):
-        """Like `shows`, but the other members get the time to learn of it."""
-        answer = self.shows(*argv, input=input)
+        """Like `shows`, but the other members get the time to learn of it, and need not be reachable."""
+        done = self.cli("--json", *argv, input=input)
+        assert done.exit_code in (0, 3), done.output
+        answer = json.loads(done.stdout)
+        assert done.exit_code == (3 if answer.get("delivered") is False else 0), done.output
         self.world.run(2)
         return answer
 

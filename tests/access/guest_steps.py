@@ -156,9 +156,9 @@ def change_reach(run):
 def change_rules(run):
     rules = run.pick(each for each in RULES if each != run.model.rules)
     if rules is None:
-        run.founder.do("rules-remove")
+        run.founder.do("rules-remove", offline=True)
     else:
-        run.founder.do("rules-apply", text=rules_text(rules), replace=True)
+        run.founder.do("rules-apply", text=rules_text(rules), replace=True, offline=True)
     run.model.rules = rules
 
 

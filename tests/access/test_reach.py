@@ -39,7 +39,7 @@ def admin(world):
 
 @pytest.fixture
 def daemon(admin, monkeypatch):
-    monkeypatch.setattr("smeg.client.rules_wait.poll_for", admin.poll_for)
+    monkeypatch.setattr("smeg.client.rules_wait.poll_with_backoff", admin.poll_for)
     return SimpleNamespace(ask=lambda call: admin._send(None, call, None))
 
 

@@ -29,7 +29,8 @@ def world():
     laptop.reset("laptop")
     world.hire(old)
     world.hire(laptop)
-    admin.does("rules", "remove")
+    admin.do("rules-remove")
+    world.run(2)
     return world
 
 

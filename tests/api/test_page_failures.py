@@ -181,3 +181,20 @@ def test_the_outage_of_a_peer_that_devices_need_has_a_banner(browser, home, tmp_
             assert row(page, "cyrus").is_visible()
             cyrus.start()
             banner.wait_for(state="detached")
+
+
+def test_a_change_that_no_member_has_confirmed_is_not_shown_as_done(browser, home):
+    ada, _, api = home
+    ada.ask("grant", mesh="home", node="cyrus", tags=["staff"])
+
+    def undelivered(route):
+        route.fulfill(json={**route.fetch().json(), "delivered": False})
+
+    with opened(browser, api) as page:
+        page.route("**/revocations", undelivered)
+        choose(page, "cyrus")
+        page.get_by_role("button", name="Tags and permissions…").click()
+        page.locator("dialog input[name=tags]").fill("")
+        press(page, "Save")
+        page.get_by_role("dialog").get_by_text("saved, but not yet in force").wait_for()
+        assert page.locator("#toasts p").count() == 0

@@ -55,7 +55,8 @@ def test_an_admin_gets_in_until_a_retry_has_loaded_the_rules(pair: tuple[Node, N
 
 def test_the_problem_ends_when_the_admin_removes_the_rules(pair: tuple[Node, Node]) -> None:
     admin, member = pair
-    admin.cli_in_process("rules", "remove")
+    removal = admin.cli_in_process("rules", "remove", check=False)
+    assert (removal.exit_code, "web: Error: Cannot allocate memory" in removal.stderr) == (3, True)
     wait_for("the problem is gone", lambda: "rules-closed" not in member.problems(), 20)
     wait_for("the member answers", lambda: admin.pings(member.address(MESH)), 30)
 
@@ -81,7 +82,9 @@ def test_first_rules_that_fail_keep_out_all_but_an_admin_behind_a_relay(failing:
         wait_for("all get in", lambda: all(node.pings(each) for node in (ada, other) for each in addresses), 30)
 
         repaired.unlink()
-        ada.cli("rules", "apply", "-", "--yes", input=f"allow: [{{from: ada}}, {{from: {other.name}}}]")
+        rules = f"allow: [{{from: ada}}, {{from: {other.name}}}]"
+        applied = ada.cli("rules", "apply", "-", "--yes", input=rules, check=False)
+        assert (applied.returncode, f"enforce the change: {failing}: " in applied.stderr) == (3, True)
         for _ in ("at first", "after a restart"):
             wait_for("it has closed", lambda: "rules-closed" in broken.problems(), 30)
             wait_for("the other is out", lambda: not any(map(other.pings, addresses)), 10)

@@ -44,7 +44,7 @@ class Member(Host):
 
     def apply(self, port: int, **more: Any) -> int:
         """Apply rules over whatever this admin knows. Returns their version."""
-        return int(self.do("rules-apply", text=text_for(port), **{"replace": True, **more})["version"])
+        return int(self.do("rules-apply", text=text_for(port), **{"replace": True, "offline": True, **more})["version"])
 
     def tag(self, member: Host, tag: str, revoke: bool = False) -> Mapping[str, Any]:
         return self.do("grant", node=member.name, tags=[tag], revoke=revoke)

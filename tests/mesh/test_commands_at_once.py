@@ -65,11 +65,14 @@ def test_two_requests_at_once_end_as_one_of_their_two_orders(first: str) -> None
 @pytest.mark.slow
 @pytest.mark.parametrize("draw", [0, *long_cases(*range(1, 10))])
 def test_many_requests_at_once_end_as_in_the_order_of_their_arrival(draw: int) -> None:
-    """An eviction comes last, because the requests after it would find no member."""
+    """An eviction comes last, because the requests after it would find no member. A request that needs a sync arrives
+    in the queue only after that."""
     random = Random(f"{SEED} {draw}")
     names = [name for name in REQUESTS if name not in (*ANSWERS_MEANWHILE, "evict", "forget")]
     names, seed = [*random.sample(names, len(names)), "evict"], random.randrange(1000)
-    assert together(names, seed) == in_turn(names, seed, range(len(names))), names
+    after_sync = {each.name for each in COMMANDS if "sync" in each.requires}
+    order = sorted(range(len(names)), key=lambda index: REQUESTS[names[index]].command in after_sync)
+    assert together(names, seed) == in_turn(names, seed, order), names
 
 
 @pytest.mark.slow

@@ -1,5 +1,6 @@
 // The fields for an owner and a duration, and the dialog that changes both for one machine.
 
+import { requireDelivered } from "./client.js";
 import { choice, close, field, meshField, open, setOptions } from "./dialog.js";
 import { warningInPageWords } from "./error_words.js";
 import { comparable, readable } from "./names.js";
@@ -189,7 +190,7 @@ export function changeAccess(client, world, node, changed, mesh = node.first.mes
   ];
   open(`Owner and expiry of ${name}`, fields, "Save", async () => {
     const change = (operation, body) =>
-      client.request("POST", `/meshes/${mesh}/${operation}`, {
+      client.send("POST", `/meshes/${mesh}/${operation}`, {
         node: row.role === "phone" ? row.address : row.node,
         ...body,
       });
@@ -202,6 +203,7 @@ export function changeAccess(client, world, node, changed, mesh = node.first.mes
     const granted = Object.values(grant).some(Boolean) && (await change("grants", grant));
     const revoked = before && !typed && (await change("revocations", { owner: row.ownerId }));
     if (!granted && !revoked) throw new Error("You have not changed anything.");
+    requireDelivered(granted, revoked);
     // An owner that was not sent is not reported, because another admin may have changed it meanwhile.
     const belongs = typed ? `belongs to ${typed}` : "has no owner";
     const subject = grant.owner || revoked ? `${name} ${belongs}, and its access` : `The access of ${name}`;

@@ -29,6 +29,19 @@ export const NO_CONNECTION = inPageWords({ code: "no-connection", message: "this
 // HTTP/2 has no status text.
 const proxyError = ({ status }) => ({ code: "proxy", message: `a proxy has answered with HTTP status ${status}` });
 
+export const NOT_DELIVERED = inPageWords({
+  code: "not-delivered",
+  message: "the change is saved, but not yet in force: no member has confirmed it",
+});
+
+// A request that was not sent has a false answer.
+export function requireDelivered(...answers) {
+  const undelivered = answers.find((answer) => answer?.delivered === false);
+  if (!undelivered) return;
+  const failures = (undelivered.failures ?? []).map(({ message }) => `; this has failed: ${message}`);
+  throw new ApiError(200, { ...NOT_DELIVERED, message: NOT_DELIVERED.message + failures.join("") });
+}
+
 const LINK_REFUSED = "This link does not work at this address. Open it exactly as you got it, or get a new one.";
 
 export const SIGNED_OUT = "The token is invalid, or this browser's sign-in has ended.";
@@ -124,7 +137,14 @@ export class Client {
     return this.request("GET", path);
   }
 
+  // Like `send`, but a change that is not in force is an error, so that no caller reports it as done.
   async request(method, path, content) {
+    const answer = await this.send(method, path, content);
+    requireDelivered(answer);
+    return answer;
+  }
+
+  async send(method, path, content) {
     const headers = { ...this.headers };
     if (content !== undefined) headers["Content-Type"] = "application/json";
     if (method !== "GET") headers["Idempotency-Key"] = idempotencyKey(method, path, content);

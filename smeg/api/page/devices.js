@@ -1,6 +1,7 @@
 // Adds or renews a phone or a computer with the WireGuard app, and shows its files.
 
 import { accessFields, expiryWords, tagsInput } from "./access.js";
+import { NOT_DELIVERED } from "./client.js";
 import { remarkInPageWords } from "./device_words.js";
 import { askAtEscape, choice, field, meshField, open, secret } from "./dialog.js";
 import { readable } from "./names.js";
@@ -63,7 +64,8 @@ export function renewDevice(client, world, device, changed) {
   open(`Renew ${device.name}`, fields, "Renew", async (values) => {
     const path = `/meshes/${device.mesh}/devices/${device.label}/files?qr=true`;
     const body = requestBody({ ...values, peer: device.first_peer_id });
-    showFile(await client.request("POST", path, body), `${device.name} has a new configuration`);
+    // The answer has the only copy of the key, so it is shown even if it is not delivered.
+    showFile(await client.send("POST", path, body), `${device.name} has a new configuration`);
     changed();
   });
 }
@@ -177,6 +179,7 @@ function showFile(made, title, isSpare = false) {
     made.spare ? h("button", { type: "button", onclick: () => showFile(made, title, !isSpare) }, other) : null,
   ];
   const remarks = [
+    made.delivered === false ? h("p", { class: "caution" }, `The old key may still work: ${errorText(NOT_DELIVERED)}`) : null,
     h("p", {}, "Its DNS name is ", h("code", {}, readable(made.dns_name)), "."),
     made.ends ? h("p", {}, `Its access ${expiryWords(made.ends)}.`) : null,
     ...made.remarks.map((remark) =>

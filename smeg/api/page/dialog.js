@@ -1,9 +1,10 @@
 // Forms, the dialog that shows one form at a time, and parts that several forms share.
 
+import { NOT_DELIVERED } from "./client.js";
 import { copyText } from "./clipboard.js";
 import { clearErrors, showError } from "./form_errors.js";
 import { toast } from "./toasts.js";
-import { byId, commands, errorText, h } from "./words.js";
+import { byId, capitalized, commands, errorText, h } from "./words.js";
 
 const PATIENCE = 10000; // milliseconds for which a request keeps its dialog open
 
@@ -105,7 +106,9 @@ export async function whileSending(control, send) {
   try {
     await send();
   } catch (error) {
-    if (container.isConnected && !container.closest("dialog:not([open])")) showError(container, error);
+    // The form's change is saved, so there is nothing to correct in it.
+    if (error.code === NOT_DELIVERED.code) open("Not yet in force", [h("p", {}, capitalized(errorText(error)))], null);
+    else if (container.isConnected && !container.closest("dialog:not([open])")) showError(container, error);
     else toast(errorText(error));
   } finally {
     clearTimeout(timer);

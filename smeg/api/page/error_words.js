@@ -25,6 +25,8 @@ const WORDS = {
   "set-in-configuration": [null, "it can be changed only in that file"],
   "name-taken": [null, "choose another name"],
   "too-many-names": [null, "remove some in the tab DNS"],
+  "not-delivered": [null, "keep the machine that serves this web UI running and connected until it is"],
+  "not-synced": [null, "try again when the machine that serves this web UI is connected"],
   "rules-on-trial": [null, "keep them or roll them back in the tab Rules"],
   "rules-not-enforced": [null, "the tab Rules shows who enforces them"],
   "rules-not-everywhere": [null, "the tab Rules shows who enforces the rules"],

@@ -51,7 +51,8 @@ export async function inviteUnlessCancelled(client, mesh, kind, request, isCance
   if (!isCancelled()) return invitation;
   try {
     const person = (await people()).find(({ tokens }) => tokens.some((token) => token.id === invitation.id));
-    await client.request("DELETE", `${path}/tokens/${invitation.id}`);
+    // Nobody has seen the token, so this need not be delivered.
+    await client.send("DELETE", `${path}/tokens/${invitation.id}`);
     if (person) await restoreReach(client, path, person, before.find(({ id }) => id === person.id)?.reach ?? []);
     toast("The invitation was cancelled");
   } catch (error) {
@@ -61,7 +62,7 @@ export async function inviteUnlessCancelled(client, mesh, kind, request, isCance
 }
 
 async function restoreReach(client, path, person, former) {
-  const change = (operation, reach) => client.request("POST", `${path}/owners/${person.id}/${operation}`, { reach });
+  const change = (operation, reach) => client.send("POST", `${path}/owners/${person.id}/${operation}`, { reach });
   const added = person.reach.filter((one) => !former.includes(one));
   if (!added.length) return;
   // The ports of one destination are merged, so this may also revoke some that she has had before.

@@ -1,6 +1,7 @@
 // The dialog that shows the permissions and the tags of a member, and grants or revokes them.
 
 import { cancellations, checkRemovable } from "./access.js";
+import { requireDelivered } from "./client.js";
 import { choice, close, field, meshField, open } from "./dialog.js";
 import { fieldError, warningInPageWords } from "./error_words.js";
 import { comparable, readable } from "./names.js";
@@ -77,7 +78,7 @@ export function rights(client, world, node, changed) {
   ];
   open(`Tags and permissions of ${node.name}`, fields, "Save", async (values) => {
     const change = (operation, body) =>
-      client.request("POST", `/meshes/${chosenMesh()}/${operation}`, { node: node.id, ...body });
+      client.send("POST", `/meshes/${chosenMesh()}/${operation}`, { node: node.id, ...body });
     const typed = splitWords(values.tags);
     const [added, removed] = values.how === "grants" ? [missingIn(typed, shown), missingIn(shown, typed)] : [[], typed];
     const others = { exit: values.exit === "on", prefixes: splitWords(values.prefixes) };
@@ -91,14 +92,15 @@ export function rights(client, world, node, changed) {
       if (losses.length) throw Object.assign(new Error(losses.join(" ")), { hint: "Press Save again to revoke it." });
     }
     const before = node.rows.get(chosenMesh());
-    let tags = null;
-    if (added.length) ({ tags } = await change("grants", { tags: added }));
+    const tagsAdded = added.length && (await change("grants", { tags: added }));
+    let tags = tagsAdded ? tagsAdded.tags : null;
     const revoked = removed.length && (await change("revocations", { tags: removed }));
     if (revoked && !revoked.changed && !added.length && !hasOthers)
       throw fieldError("tags", `${node.name} has no tag ${removed.join(" or ")}`);
     if (revoked) ({ tags } = revoked);
     if (tags && values.how === "grants") tags = [...new Set([...typed, ...tags].map(lowered))];
     const granted = hasOthers && (await change(values.how, values.role ? { ...others, role: values.role } : others));
+    requireDelivered(tagsAdded, revoked, granted);
     if (granted && !revoked && values.how === "revocations") checkRevoked(node.name, before.rights, granted, others);
     close();
     const warnings = (granted?.warnings ?? []).map((warning) => `Warning: ${errorText(warningInPageWords(warning))}`);

@@ -25,16 +25,15 @@ from smeg.cli.access.rules_preview import (
     warn_of_unable_members,
 )
 from smeg.cli.output import print_labelled, sanitise, show_rows
-from smeg.cli.parameters import Duration, mesh_argument
-from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
+from smeg.cli.parameters import Duration, mesh_argument, offline_option
+from smeg.cli.program import UNHEALTHY, report, report_with_hint, shared_options, show_done, show_warning, with_settings
 from smeg.cli.reach import reach_text
 from smeg.cli.settings import CliSettings
 from smeg.client.connections import breakage
 from smeg.client.granting import not_an_admin
 from smeg.client.inviting import may_be_admin
-from smeg.client.redaction import problem_fields
 from smeg.client.rules_undo import restoring_request
-from smeg.client.rules_wait import await_rules_loaded
+from smeg.client.rules_wait import NOT_ENFORCED, await_enforcement
 from smeg.commands.rules import (
     MAX_TRIAL_SECONDS,
     PREVIOUS_RULES,
@@ -136,14 +135,17 @@ def diff(settings: CliSettings, mesh: str, file: str) -> int:
 @_trial_option
 @click.option("--replace", is_flag=True, help="Apply the rules even if another admin has changed the rules meanwhile.")
 @click.option("--yes", is_flag=True, help="Do not ask, even if machines lose access.")
+@offline_option
 @with_settings
-def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replace: bool, yes: bool) -> int:
+def apply(
+    settings: CliSettings, mesh: str, file: str, trial: int | None, replace: bool, yes: bool, offline: bool
+) -> int:
     """Apply the rules in FILE to all members. Run this on an admin.
 
-    `smeg-cli rules --help` has an example of FILE. The command first shows who loses and gains access, and names the
-    members that cannot enforce rules. The exit status is 3 if FILE has errors, or if this host cannot load the rules.
+    `smeg-cli rules --help` has an example of FILE. The command first shows who loses and gains access, and then waits
+    for the online members. The exit status is 3 if FILE has errors, or if one of them does not enforce the rules.
     """
-    request = ApplyRulesRequest(mesh=mesh, text=_read_rules(file), replace=replace, trial=trial)
+    request = ApplyRulesRequest(mesh=mesh, text=_read_rules(file), replace=replace, trial=trial, offline=offline)
     status = _try_apply(settings, file, request, yes)
     return UNHEALTHY if status is None else status
 
@@ -167,7 +169,7 @@ def _try_apply(
         arguments = _confirmed(settings, arguments, result, is_interactive=is_interactive, always_ask=always_ask)
 
     applied = settings.ask(RULES_APPLY(arguments))
-    return _await_and_show(settings, mesh, applied, partial(_show_applied, mesh))
+    return _await_and_show(settings, mesh, applied, partial(_show_applied, mesh), arguments.get("trial"))
 
 
 def _confirmed(
@@ -192,26 +194,37 @@ def _confirmed(
 
 
 def _await_and_show(
-    settings: CliSettings, mesh: str, result: AppliedRules, show: Callable[[AppliedRules, bool], None]
+    settings: CliSettings,
+    mesh: str,
+    applied: AppliedRules,
+    show: Callable[[AppliedRules], None],
+    trial: int | None = None,
 ) -> int:
-    """Wait until this host has loaded the new rules, then call `show(result, is_loaded)`. Returns the exit status."""
-    problem = await_rules_loaded(settings.ask, mesh, result["version"])
-    fields = {} if problem is None else {"problem": problem_fields(problem)}
-    settings.show({**result, **fields}, lambda _: show(result, problem is None))
-    if problem is None:
+    """Wait until the online members enforce the change, and show the outcome. Returns the exit status."""
+    result = await_enforcement(settings.ask, mesh, applied, trial)
+    settings.show(result, show)
+    if "warning" in result:
+        show_warning(settings, result["warning"]["message"])
+    if "problem" not in result:
         return 0
-    report("problem", problem.message)
-    report("hint", problem.hint)
+    report_with_hint("problem", result["problem"])
     return UNHEALTHY
 
 
-def _show_applied(mesh: str, result: AppliedRules, is_loaded: bool) -> None:
+def _is_in_force(result: AppliedRules) -> bool:
+    """Whether all online members enforce the change."""
+    is_spreading = "warning" in result and result["warning"]["code"] == NOT_ENFORCED
+    return result.get("delivered", True) and "problem" not in result and not is_spreading
+
+
+def _show_applied(mesh: str, result: AppliedRules) -> None:
     version = result["version"]
-    label = "done" if is_loaded else "note"
+    is_in_force = _is_in_force(result)
+    label = "done" if is_in_force else "note"
     if result.get("already"):
         report(label, f"the mesh has these rules already: version {version}")
         return
-    state = "is in force now" if is_loaded else "is signed, and is being sent to the other members"
+    state = "is in force now" if is_in_force else "is signed"
     report(label, f"version {version} of the rules {state}")
     for name in result["lost_by"]:
         report("warning", f"these rules also replace those of {name}, which a concurrent change had overwritten")
@@ -228,8 +241,9 @@ def _show_applied(mesh: str, result: AppliedRules, is_loaded: bool) -> None:
 @rules.command()
 @mesh_argument
 @_trial_option
+@offline_option
 @with_settings
-def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
+def edit(settings: CliSettings, mesh: str, trial: int | None, offline: bool) -> int:
     """Change the rules in your editor, and apply them. Run this on an admin.
 
     Without an editor, write the rules to a file and run `smeg-cli rules apply FILE`.
@@ -250,7 +264,7 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
             report("done", "nothing was changed")
             return 0
         # With `strict`, the daemon refuses the text after any change since `version`, and not only another admin's.
-        arguments: ApplyRulesRequest = {"mesh": mesh, "text": text, "version": version, "strict": True, "trial": trial}
+        arguments = ApplyRulesRequest(mesh=mesh, text=text, version=version, strict=True, trial=trial, offline=offline)
         try:
             status = _try_apply(settings, name, arguments, yes=False)
         except LocalError, click.Abort:
@@ -275,42 +289,43 @@ def confirm(settings: CliSettings, mesh: str) -> None:
 @rules.command()
 @mesh_argument
 @click.option("--yes", is_flag=True, help="Return to the previous rules without asking.")
+@offline_option
 @with_settings
-def undo(settings: CliSettings, mesh: str, yes: bool = False) -> int:
+def undo(settings: CliSettings, mesh: str, yes: bool, offline: bool) -> int:
     """Return to the previous rules. Run this on an admin.
 
     This ends a trial from `apply --confirm` at once. Otherwise it shows who would lose and gain access, and asks. A
     second `undo` restores the rules that the first has replaced.
     """
     try:
-        result = settings.ask(RULES_UNDO({"mesh": mesh}))
+        result = settings.ask(RULES_UNDO({"mesh": mesh, "offline": offline}))
     except LocalError as error:
         if error.problem.code != "no-trial":
             raise
         if yes or settings.can_ask:
-            return _apply_previous(settings, mesh, yes)
+            return _apply_previous(settings, mesh, yes, offline)
         message = f"{error.problem.message}, so undoing them needs a confirmation"
         raise LocalError("no-trial", message, "to apply the previous rules, add --yes") from None
-    return _await_and_show(settings, mesh, result, partial(_show_undone, "rolled back to the previous rules"))
+    return _await_and_show(settings, mesh, result, partial(_show_outcome, "rolled back to the previous rules"))
 
 
-def _show_undone(outcome: str, result: AppliedRules, is_loaded: bool) -> None:
-    if is_loaded:
+def _show_outcome(outcome: str, result: AppliedRules) -> None:
+    if _is_in_force(result):
         report("done", outcome)
     else:
-        report("note", f"the rollback is signed as version {result['version']}, and is being sent to the other members")
+        report("note", f"the change is signed as version {result['version']}")
 
 
-def _apply_previous(settings: CliSettings, mesh: str, yes: bool) -> int:
+def _apply_previous(settings: CliSettings, mesh: str, yes: bool, offline: bool) -> int:
     previous = settings.ask(PREVIOUS_RULES({"mesh": mesh}))
     request = restoring_request(mesh, previous)
     if request is None:
         if not yes:
             output.confirm("The mesh had no rules before. Allow all traffic again?", abort=True)
-        result = settings.ask(RULES_REMOVE({"mesh": mesh}))
-        return _await_and_show(settings, mesh, result, partial(_show_undone, NO_RULES))
+        result = settings.ask(RULES_REMOVE({"mesh": mesh, "replaces": previous["replaces"], "offline": offline}))
+        return _await_and_show(settings, mesh, result, partial(_show_outcome, NO_RULES))
 
-    status = _try_apply(settings, "previous rules", request, yes, always_ask=True)
+    status = _try_apply(settings, "previous rules", {**request, "offline": offline}, yes, always_ask=True)
     if status is None:
         saved_file = _save(request["text"])
         report("hint", f"the previous rules no longer fit the mesh; they are saved in {saved_file}")
@@ -328,10 +343,12 @@ def _save(text: str) -> str:
 
 @rules.command()
 @mesh_argument
+@offline_option
 @with_settings
-def remove(settings: CliSettings, mesh: str) -> None:
+def remove(settings: CliSettings, mesh: str, offline: bool) -> int:
     """Remove all rules, which allows all traffic again, except from guests."""
-    show_done(settings, settings.ask(RULES_REMOVE({"mesh": mesh})), NO_RULES)
+    result = settings.ask(RULES_REMOVE({"mesh": mesh, "offline": offline}))
+    return _await_and_show(settings, mesh, result, partial(_show_outcome, NO_RULES))
 
 
 @rules.command()

@@ -226,12 +226,13 @@ class AddJob:
 
     def _cancel_token(self, token: str) -> None:
         try:
-            self._local.ask(CANCEL_TOKEN({"mesh": self._mesh, "token": token}))
+            cancelled = self._local.ask(CANCEL_TOKEN({"mesh": self._mesh, "token": token}))
         except SmegError as error:
             hint = f"run `smeg-cli cancel-token {self._mesh} {token}`"
             self._progress(f"its token could not be cancelled: {error.problem.message}; {hint}")
         else:
-            self._progress("its token is cancelled")
+            scope = "" if cancelled.get("delivered", True) else " here, but no other member has confirmed that yet"
+            self._progress(f"its token is cancelled{scope}")
 
     def _local_gossip_endpoint(self) -> Endpoint:
         host = "127.0.0.1"

@@ -21,6 +21,8 @@ SETTING = "rules"
 """The name of the setting with the rules that admins have signed: see `smeg.documents.signed_settings`."""
 LABEL = "rules"  # The label of the annex.
 MAX_PROBLEM_CHARACTERS = 200
+REPORTS_PER_SECOND = 500.0
+"""Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
 
 
 class FallbackPolicy(Enum):

@@ -3,10 +3,13 @@ after a sync."""
 
 import pytest
 
+from actors.membership.deliveries import SHORT_WAIT
+from actors.membership.sync import RETRY_AFTER
 from scenarios.simulated.network import MEDIAN_LATENCY
 from smeg.acl.signed_rules import SignedRules
 from smeg.commands.values import DELIVERY_SECONDS
 from smeg.documents.keys import wireguard_text
+from smeg.util.replacing import replace
 from tests.mesh.admins_world import MESH, AdminsWorld, text_for
 from tests.mesh.worlds import codes, refusal
 
@@ -70,7 +73,12 @@ def test_a_delivered_change_is_on_another_member_and_takes_a_few_round_trips(nam
     assert codes(world.hosts[0]) <= {"advertise-refused"}
 
 
-@pytest.mark.parametrize("name", COMMANDS)
+IN_CI = ("evict", "remove phone", "rules")
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(each, marks=() if each in IN_CI else pytest.mark.long) for each in COMMANDS]
+)
 def test_a_change_that_nobody_has_heard_is_reported_at_once_and_until_it_arrives_even_after_a_reboot(name):
     world = mesh_of("peer", "peer", "peer")
     admin = world.hosts[0]
@@ -110,6 +118,46 @@ def test_only_the_reply_waits_for_a_silent_member():
     assert ("delivered" in answer, seconds < 0.2, request in admin.replies) == (False, True, False)
     assert world.run(DELIVERY_SECONDS + 1, lambda: request in admin.replies)
     assert admin.replies[request].result["delivered"] is False
+
+
+def test_a_series_of_commands_waits_only_once_for_members_that_are_online_but_confirm_nothing(monkeypatch):
+    world = mesh_of("peer", "peer", "peer")
+    admin, _, target = world.hosts
+
+    def revoke(tag):
+        admin.tag(target, tag)
+        answer, seconds = timed(world, lambda: admin.tag(target, tag, revoke=True))
+        return answer["delivered"], round(seconds)
+
+    with monkeypatch.context() as patch:
+        patch.setattr("actors.membership.repair_sessions.ResponseLimits.answer", lambda *_: [])
+        assert [revoke(tag) for tag in "abc"] == [(False, DELIVERY_SECONDS), (False, SHORT_WAIT), (False, SHORT_WAIT)]
+    assert revoke("d") == (True, 0)
+
+
+@pytest.mark.long
+def test_a_crash_during_the_wait_does_not_make_the_repeated_command_succeed():
+    world = mesh_of("peer", "peer", "peer")
+    admin, _, target = world.hosts
+    admin.tag(target, "staff")
+    world.cut_off(admin)
+    admin.send("grant", mesh=MESH, node=target.name, tags=["staff"], revoke=True)
+    world.run(0.5)
+    admin.crash()
+    admin.start()
+    world.run(5)
+    assert "not-delivered" in codes(admin)
+    assert admin.tag(target, "staff", revoke=True)["delivered"] is False
+
+
+def test_a_command_whose_work_an_undelivered_one_has_done_is_not_delivered_either():
+    world = mesh_of("peer", "peer", "peer")
+    admin, _, target = world.hosts
+    world.cut_off(admin)
+    (token,) = (row["id"] for row in admin.do("list-tokens")["tokens"] if target.name in row["used_by"])
+    admin.do("evict", node=target.name)
+    answer = admin.do("cancel-token", token=token)
+    assert (answer["changed"], answer["delivered"]) == (False, False)
 
 
 @pytest.mark.parametrize(
@@ -163,6 +211,7 @@ def test_an_admin_that_is_just_back_learns_the_other_admins_rules_before_it_repl
     first.apply(2)
     world.cut_off()
     assert refusal(late, "rules-apply", text=edited).code == "rules-changed"
+    assert refusal(late, "rules-remove", replaces=1).code == "rules-changed"
 
 
 @pytest.mark.parametrize(
@@ -176,6 +225,28 @@ def test_without_an_answer_a_whole_value_needs_offline_if_there_is_another_admin
     world.cut_off(admin)
     assert refusal(admin, command, **arguments).code == "not-synced"
     assert admin.do(command, offline=True, **arguments)["changed"]
+
+
+@pytest.mark.long
+def test_a_sync_turns_to_a_client_if_the_peer_is_silent():
+    world = mesh_of("peer", "peer", "client", admins=2)
+    admin, peer, _ = world.hosts
+    world.cut_off(peer)
+    answer, seconds = timed(world, lambda: admin.do("rules-apply", text=text_for(2)))
+    assert (answer["delivered"], seconds < RETRY_AFTER + 1) == (True, True)
+
+
+@pytest.mark.long
+def test_a_node_with_only_the_root_key_counts_the_only_admin_as_another():
+    world = mesh_of("peer", "peer", "peer")
+    founder, other, _ = world.hosts
+    other.kill()
+    (stored,) = other.disk.load().meshes
+    other.disk.save_mesh(replace(stored, root_seed=founder.disk.load().meshes[0].root_seed))
+    other.start()
+    world.run(5)
+    world.cut_off(other)
+    assert refusal(other, "rules-apply", text=text_for(2)).code == "not-synced"
 
 
 @pytest.mark.also_quick

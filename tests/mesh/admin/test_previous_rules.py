@@ -33,7 +33,7 @@ def test_each_admin_keeps_the_last_rules_outside_a_trial_also_across_a_restart()
     founder.ask("rules-apply", mesh="demo", text=SSH)
     world.run(1)
     other.crash()
-    founder.ask("rules-apply", mesh="demo", text=WEB)
+    founder.ask("rules-apply", mesh="demo", text=WEB, offline=True)
     other.start()
     world.run(10)
     assert previous(other) == SSH

@@ -148,6 +148,7 @@ class Play:
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("without_waits")
 @pytest.mark.parametrize("seed", [2, *long_cases(1, *range(3, 60))])
 def test_the_last_thing_that_an_admin_did_stays_done(seed: int) -> None:
     play = Play(seed)

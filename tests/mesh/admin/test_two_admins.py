@@ -7,7 +7,7 @@ from tests.helpers.variations import long_cases
 from tests.mesh.admins_world import EVERYTHING, MESH, AdminsWorld, Member, port_in, text_for
 from tests.mesh.worlds import DAY
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("without_waits")]
 
 
 def with_rules(seed: int, hosts: int = 4, admins: int = 2) -> AdminsWorld:

@@ -1,12 +1,13 @@
 """Tells a waiting command how far new access rules (ACL) have got. It polls, so the answers are small."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from actors.control.reports.access.rules import RulesReport
-from smeg.commands.rules import EnforcingMember, GuestFilters, RulesLoaded
+from smeg.commands.rules import EnforcingMember, LaggingMembers, RulesLoaded, RulesProgress
 from smeg.commands.values import problem_row
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
+from smeg.model.settings.enforced_rules import REPORTS_PER_SECOND
 from smeg.problems.host import ACL_FAILED_CLOSED, ACL_OUTDATED
 from smeg.util.notation import first_few
 
@@ -23,13 +24,25 @@ def rules_loaded(report: RulesReport, own: NodeKey, problems: Iterable[Problem])
     }
 
 
-def guest_filters(members: Iterable[EnforcingMember]) -> GuestFilters:
+def rules_progress(members: Sequence[EnforcingMember]) -> RulesProgress:
+    # A member that lacks nftables and still has its tunnels has nothing to enforce.
+    filtering = (row for row in members if not (row["needs_nftables"] and row["has_tunnels"]))
+    lagging = [row for row in filtering if row["state"] != "enforced"]
+    lagging.sort(key=lambda row: not row["problem"])
+    failed = sum(row["alive"] and row["state"] == "cannot" for row in lagging)
+    return {**_summary(lagging), "failed": failed, "report_delay": len(members) / REPORTS_PER_SECOND}
+
+
+def guest_filters(members: Iterable[EnforcingMember]) -> LaggingMembers:
     # A member without nftables never has a table. It gives up its tunnels once the mesh has a guest.
     filtering = (row for row in members if row["has_tunnels"] and not row["needs_nftables"])
-    admitting = (row for row in filtering if row["problem"] or not row["lists_addresses"])
+    return _summary(row for row in filtering if row["problem"] or not row["lists_addresses"])
+
+
+def _summary(lagging: Iterable[EnforcingMember]) -> LaggingMembers:
     waiting: list[EnforcingMember] = []
     offline: list[str] = []
-    for row in admitting:
+    for row in lagging:
         if row["alive"] or row["state"] == "not yet":
             waiting.append(row)
         else:
