@@ -311,9 +311,8 @@ class Store:
         self._check_open()
         with suppress(LocalError):  # A file that stays damaged is among those that are returned.
             self.repair()
-        with suppress_codes(
-            STORE_FAILED.code
-        ):  # A backup is most needed when the disk is full or has become read-only.
+        # A backup is most needed when the disk is full or has become read-only.
+        with suppress_codes(STORE_FAILED.code):
             return write_archive(self._folder, self._documents, self._folder, self._known)
         return write_archive(self._folder, self._documents, spare_folder, self._known)
 
