@@ -11,7 +11,8 @@ OWN_FAILURES = """
 """
 """These codes say that the daemon fails or refuses its own work, which any new version may cause."""
 NEW_CHECKS = """
-    conntrack-full forwarding-dropped hidden-problem own-traffic-dropped route-filter-empty unsupported-version
+    conntrack-full forwarding-dropped hidden-problem not-delivered own-traffic-dropped route-filter-empty
+    unsupported-version
 """
 """The problems that 2.0.0 does not detect, or detects in fewer situations, together with the codes of their causes."""
 _OLDEST_SUPPORTED = [2, 0, 0]
