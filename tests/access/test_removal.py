@@ -176,6 +176,21 @@ def test_an_undo_names_the_access_that_it_brings_back(command, warning):
     assert ([warning in each["message"] for each in answer["warnings"]], answer["kept_out"]) == ([True], [])
 
 
+def test_an_undo_names_each_evicted_user_of_one_token():
+    world = Company(4)
+    admin, deputy, *users = world.hosts
+    world.hire(deputy)
+    admin.does("admin", "add", deputy.name)
+    token = admin.does("invite", "--uses", "2")["token"]
+    for user in users:
+        user.join(token)
+    for user in users:
+        deputy.does("evict", user.name)
+    warnings = admin.does("admin", "remove", deputy.name, "--undo", "6s")["warnings"]
+    undone = [each["message"].split()[3] for each in warnings if each["message"].startswith("the eviction of")]
+    assert undone == [user.name for user in users]
+
+
 def test_an_undo_never_leaves_a_mesh_open_because_its_rules_are_lost():
     world, stolen, admin, laptop = with_deputy()
     address = world.hire(laptop)

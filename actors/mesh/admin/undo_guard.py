@@ -7,7 +7,7 @@ changes. All other access that the undo brings back gets a warning.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Container, Iterable
+from collections.abc import Collection, Container, Iterable, Mapping
 
 from actors.mesh.admin.implied_cancellations import issued_under
 from actors.mesh.admin.retained_documents import uncertified_members
@@ -16,11 +16,11 @@ from actors.mesh.devices.lost_devices import device_losses
 from smeg.commands.admins import DeviceAction, KeptOut
 from smeg.crdt.inventory import DeviceEntry, Entry, NodeEntry
 from smeg.crdt.known_tokens import KnownToken
-from smeg.documents.addresses import node_id
+from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, Member
-from smeg.documents.removes import AdminChange
+from smeg.documents.removes import AdminChange, NodeEviction
 from smeg.documents.restrictions import NO_ACCESS, Restriction, write_restriction
 from smeg.documents.version_vectors import has_seen
 from smeg.errors import Problem
@@ -66,7 +66,8 @@ class UndoGuard:
         self._admin_ids = {node_id(key) for key, _ in removed}
         self._since = since
         facts = replace(facts, settings=self._new, removed_admins=(*facts.removed_admins, *removed))
-        self._after = replace(self._before, facts=facts)
+        members = replace(self._before.members, departed=self._with_undone_evictions(self._before.members.departed))
+        self._after = replace(self._before, facts=facts, members=members)
 
         uncertified = uncertified_members(context.directory, certificates, retained)
         self._check_machines()
@@ -80,6 +81,20 @@ class UndoGuard:
     def _stays(self, admin: bytes, document: bytes) -> bool:
         """Whether the document with this hash, signed under the certificate `admin`, stays valid after the removal."""
         return admin not in self._certificates or document[:PREFIX_BYTES] in self._retained
+
+    def _with_undone_evictions(self, departed: Mapping[NodeKey, Member]) -> dict[NodeKey, Member]:
+        """The roster drops an evicted node for good when a later eviction closes its token. The undo reopens that."""
+        authority = self._before.authority
+        found = dict(departed)
+        for eviction in self._old.documents_of(NodeEviction):
+            node = eviction.subject
+            if node in found or node in self._before.nodes or self._stays(eviction.by, eviction.hash):
+                continue
+            record = authority.records.get(node)
+            if record is not None and (certified := authority.credentials.get(record.credential)):
+                address = overlay_address(self._context.mesh, certified.wireguard, record.collision)
+                found[node] = Member(node, record, certified, address)
+        return found
 
     def _is_lost(self, setting: str) -> bool:
         """Whether an undone change has replaced one that is neither stored, nor superseded by a valid one."""
