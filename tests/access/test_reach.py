@@ -121,14 +121,17 @@ def test_a_token_from_the_api_is_a_guests_and_says_what_stays_unlimited(admin, d
     assert (token["role"], token["uses"], "guest" in token["tags"], reach(admin)) == ("client", 2, True, ["nas"])
 
 
-def test_a_silent_member_prevents_a_guest_and_an_offline_one_is_named(world, monkeypatch):
+@pytest.mark.parametrize("argv", [INVITE, ("invite", "--tag", "guest"), ("device", "add", "phone", *INVITE[1:])])
+def test_a_silent_member_prevents_a_guest(world, monkeypatch, argv):
     admin, nas, _ = world.hosts
     world.cut_off(nas)
-    with monkeypatch.context() as patch:
-        patch.setattr("smeg.client.rules_wait.LOAD_TIMEOUT_SECONDS", 1)
-        for argv in (INVITE, ("invite", "--tag", "guest"), ("device", "add", "phone", *INVITE[1:])):
-            assert "nas: no confirmation" in admin.refuses(*argv)["message"]
+    monkeypatch.setattr("smeg.client.rules_wait.LOAD_TIMEOUT_SECONDS", 1)
+    assert "nas: no confirmation" in admin.refuses(*argv)["message"]
     assert reach(admin) == admin.shows("list-tokens")["tokens"] == admin.shows("device", "list")["devices"] == []
+
+
+def test_an_offline_member_is_named_when_a_guest_is_invited(world):
+    admin, nas, _ = world.hosts
     nas.kill()
     world.run(120)
     done = admin.cli("--json", *INVITE)

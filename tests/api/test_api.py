@@ -365,7 +365,7 @@ def test_a_token_is_listed_until_it_is_cancelled(api: Service) -> None:
     assert (token["uses"], token["used_by"]) == (3, [])
     assert api.ask("DELETE", f"{MESH}/tokens/{token['id']}") == (
         200,
-        {"id": token["id"], "used_by": [], "changed": True},
+        {"id": token["id"], "used_by": [], "changed": True, "delivered": True},
     )
     assert token["id"] not in {row["id"] for row in api.get(f"{MESH}/tokens")["tokens"]}
     states = {row["id"]: row["state"] for row in api.get(f"{MESH}/tokens?all=true")["tokens"]}

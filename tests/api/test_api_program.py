@@ -99,11 +99,13 @@ def test_a_daemon_that_does_not_run_is_reported_until_it_starts(tmp_path: Path) 
 def test_the_fields_of_a_body_become_arguments_for_the_daemon(
     daemon: CannedDaemon, api: Service, operation: str, body: object, command: str, arguments: dict[str, object]
 ) -> None:
-    daemon.answers[command] = {"token": "smeg1.AAAA"}
+    daemon.answers[command] = {"token": "smeg1.AAAA", "version": 3, "delivered": False}
     daemon.answers["list-names"] = {}
+    daemon.answers["rules-loaded"] = {"highest": 3, "loaded": True}
     method, path = operation.split()
     assert api.ask(method, f"{MESH}/{path}", body)[0] in (200, 201)
-    assert daemon.last().items() >= {"mesh": "paris", **arguments}.items()
+    sent = [each.arguments for each in daemon.asked if each.name == command][-1]
+    assert sent.items() >= {"mesh": "paris", **arguments}.items()
 
 
 def test_a_phone_searches_in_the_configured_dns_zone(

@@ -5,6 +5,6 @@ from tests.helpers.loopback import Daemon
 
 def rename_saved_device(peer: Daemon, old: str, new: str) -> None:
     peer.stop()
-    for path in peer.folder.rglob("mesh.json"):
+    for path in peer.folder.glob("**/meshes/*/*.json"):
         path.write_text(path.read_text().replace(f'"{old}"', f'"{new}"'))
     peer.start()

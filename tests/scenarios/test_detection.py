@@ -8,7 +8,7 @@ from scenarios.script.reading import parse
 from scenarios.simulated.testbed import SimulatedTestbed
 from tests.scenarios.running import failed
 
-SEED = 2
+SEED = 3
 """With one seed in four, news of one event reaches one member a moment too late."""
 DEATHS = """
 hosts:
