@@ -26,7 +26,7 @@ from smeg.model.membership.delivery import Delivery, Undelivered
 from smeg.model.membership.members import Members
 from smeg.problems.members import NOT_DELIVERED
 from smeg.util.backoff import exponential_wait
-from smeg.util.notation import first_few
+from smeg.util.notation import abridged
 from smeg.util.schedule import Schedule
 from smeg.wire.payloads import PayloadKind, chunks
 
@@ -35,6 +35,8 @@ FIRST_PAUSE, LONGEST_PAUSE = 1.0, 30.0
 """The bounds on the seconds between two offers of a change."""
 SHORT_WAIT = 1.0
 """Replaces `DELIVERY_SECONDS` while the witnesses are silent, so that a series of commands waits only once."""
+MAX_NAMED_CHANGES = 50
+"""The user needs the whole list to repeat the changes on another admin."""
 
 
 class _Pending(Struct):
@@ -203,5 +205,5 @@ class Deliveries:
         changes = [delivery.what for delivery, pending in self._pending.items() if pending.is_overdue]
         if not changes:
             return None
-        message = f"saved on this machine, but not yet in force in {self._mesh_name}: {first_few(changes)}"
-        return NOT_DELIVERED.problem(message)
+        named = abridged(changes, MAX_NAMED_CHANGES)
+        return NOT_DELIVERED.problem(f"saved on this machine, but not yet in force in {self._mesh_name}: {named}")

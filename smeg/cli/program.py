@@ -37,6 +37,7 @@ UNHEALTHY = 3
 INTERRUPTED = 130
 _COLOURS = {"error": "red", "hint": "cyan", "done": "green", "pending": "yellow"}
 _DEFAULT_HINT = "`smeg-cli status` shows whether smeg-node has a problem"
+_TARGET_IS_GONE = "unknown-node", "unknown-owner", "unknown-static", "not-an-admin"
 
 
 def _store_option(context: click.Context, parameter: click.Parameter, value: object) -> None:
@@ -89,11 +90,11 @@ class Program(SectionedGroup):
         if not ctx.ensure_object(CliSettings).is_undelivered:
             return status
         # Imported late: a command that succeeds does not need it.
-        from smeg.problems.members import NOT_DELIVERED
+        from smeg.cli.undelivered import undelivered_problem
 
-        problem = NOT_DELIVERED.problem("the change is saved here, but not yet in force: no member has confirmed it")
+        problem = undelivered_problem()
         report("problem", problem.message)
-        report("hint", f"`smeg-cli status` shows this problem, too; {problem.hint}")
+        report("hint", problem.hint)
         return UNHEALTHY
 
     def main(
@@ -151,6 +152,11 @@ def _fail(error: Exception, settings: CliSettings, machine_format: str | None) -
         from smeg.cli.older_daemon import older_daemon_problem
 
         problem = older_daemon_problem(settings) or problem
+    if problem.code in _TARGET_IS_GONE and settings.has_asked:
+        from smeg.cli.undelivered import with_undelivered_changes
+
+        with suppress(SmegError):  # The command's own error is reported in any case.
+            problem = with_undelivered_changes(problem, settings.ask)
     # If standard output has failed, another write could flush the rest of the buffered result.
     if machine_format is not None and not is_output_error(error):
         with suppress(OSError):

@@ -193,3 +193,18 @@ def test_a_trial_keeps_its_time_although_a_member_is_slow(world, monkeypatch):
     assert (done.exit_code, "done" in labels(done), seconds < 4) == (0, False, True)
     assert "host2: no confirmation" in done.stderr
     assert admin.shows("rules", "confirm")["changed"]
+
+
+def test_a_repeated_removal_says_that_the_first_is_not_in_force_and_names_all_such_changes(world):
+    admin, peer, _ = world.hosts
+    admin.does("admin", "add", "host3")
+    devices = ["pad", "phone", "watch"]
+    for name in devices:
+        peer.add_device(name)
+    isolate(world, admin)
+    removals = [("device", "remove", name) for name in devices]
+    for argv in (*removals, ("admin", "remove", "host3"), ("evict-owner", "alex")):
+        assert admin.does(*argv)["delivered"] is False
+        assert "not yet in force" in admin.refuses(*argv)["message"]
+    message = admin.refuses("evict", "host3")["message"]
+    assert [name for name in (*devices, "the eviction of host3") if name not in message] == []

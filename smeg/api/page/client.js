@@ -31,7 +31,7 @@ const proxyError = ({ status }) => ({ code: "proxy", message: `a proxy has answe
 
 export const NOT_DELIVERED = inPageWords({
   code: "not-delivered",
-  message: "the change is saved, but not yet in force: no member has confirmed it",
+  message: "the change is saved, but not yet in force: no member other than its target has confirmed it",
 });
 
 // A request that was not sent has a false answer.

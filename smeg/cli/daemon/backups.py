@@ -271,11 +271,16 @@ def _mark_backed_up(folder: Path, meshes: Sequence[str]) -> None:
 
 def read_encrypted(file: Path, command: str, max_bytes: int) -> bytes:
     """The contents of an encrypted file that `smeg-cli COMMAND` has written. Raises `LocalError`."""
+    hint = f"give a file from `smeg-cli {command}`"
     try:
         ciphertext = read_limited(file, max_bytes, check_header)
     except OSError as error:
         message = f"cannot read {file}: {error.strerror}"
-        raise LocalError("file-failed", message, f"give a file from `smeg-cli {command}`") from None
+        raise LocalError("file-failed", message, hint) from None
+    except LocalError as error:
+        if error.problem.code != "not-a-backup":
+            raise
+        raise LocalError("not-a-backup", error.problem.message, hint) from None
     check_integrity(ciphertext)  # Reject a damaged file before the passphrase is asked for.
     return ciphertext
 
