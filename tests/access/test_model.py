@@ -9,6 +9,7 @@ from smeg.acl.access import Access
 from tests.access import guest_steps, steps
 from tests.access.comparison import settled_differences
 from tests.access.sequence import NothingToPickError, Sequence
+from tests.helpers.variations import long_cases
 
 pytestmark = pytest.mark.slow
 SEQUENCES = int(os.environ.get("SMEG_SEQUENCES", "24"))
@@ -45,12 +46,12 @@ def play_with_guests(seed):
     play(seed, guest_steps.OPENING, guest_steps.WEIGHTS, length=18)
 
 
-@pytest.mark.parametrize("seed", OTHER_SEEDS)
+@pytest.mark.parametrize("seed", [*OTHER_SEEDS[:8], *long_cases(*OTHER_SEEDS[8:])])
 def test_members_allow_exactly_what_the_commands_have_left(seed):
     play(seed, steps.OPENING, steps.WEIGHTS, length=30)
 
 
-@pytest.mark.parametrize("seed", GUEST_SEEDS)
+@pytest.mark.parametrize("seed", [*GUEST_SEEDS[:4], *long_cases(*GUEST_SEEDS[4:])])
 def test_guests_reach_exactly_what_was_named(seed):
     play_with_guests(seed)
 

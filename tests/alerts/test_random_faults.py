@@ -7,6 +7,7 @@ import pytest
 
 from smeg.model.alerts.webhook import Attempt
 from tests.alerts.simulated_senders import PORT_CLOSED, UNREACHABLE, Home
+from tests.helpers.variations import long_cases
 
 pytestmark = pytest.mark.slow
 
@@ -117,7 +118,7 @@ def check_each_message(faults):
     return {name: state for name, state in heard.items() if name not in maybe_unsaved}
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, *long_cases(1, 2)])
 def test_the_webhook_hears_every_lasting_outage_once_and_no_other(tmp_path, seed):
     random = Random(seed)
     home = Home(tmp_path, "vps", "nas", "db", "laptop:client", seed=seed)

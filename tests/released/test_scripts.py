@@ -23,7 +23,8 @@ LONG = frozenset({
     "two-homes", "udp-blocked", "one-family-only", "peers-lose-each-other", "slow-bridges", "ring-of-meshes",
     "far-away", "state-started-twice", "return-after-a-week", "one-way-partition", "even-split", "flapping-link",
     "rules-in-a-divided-mesh", "bridge-dies-without-a-second", "a-day-of-jobs", "jobs-cut-off",
-    "crowded-peer-has-mishaps", "crowded-peers", "slow-relay", "own-dropout", "chain-of-meshes",
+    "crowded-peer-has-mishaps", "crowded-peers", "slow-relay", "own-dropout", "chain-of-meshes", "lossy-relay",
+    "relay-drops-offloaded", "crowded-peer",
 })  # fmt: skip
 """Scripts that take longest or vary another one. `make test-slow` plays the others, with the first seed."""
 MORE = {

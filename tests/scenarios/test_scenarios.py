@@ -355,7 +355,11 @@ def test_check_and_list() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "nodes"),
-    [("peer-of-a-client-dies", "6"), ("two-homes", "8"), pytest.param("udp-blocked", "12", marks=pytest.mark.long)],
+    [
+        ("peer-of-a-client-dies", "6"),
+        pytest.param("two-homes", "8", marks=pytest.mark.long),
+        pytest.param("udp-blocked", "12", marks=pytest.mark.long),
+    ],
 )
 def test_equal_seeds_give_equal_runs_in_two_processes(name: str, nodes: str, tmp_path: Path) -> None:
     """Each process has another seed for hashes."""
