@@ -148,11 +148,15 @@ def _describe_culprit(network: IPv4Network, layout: Layout) -> str:
                 return f"its address {address} on {link.name}"
     for prefix in layout.facts.ipv4_routes:
         if prefix.subnet_of(network):
-            routes = (each for each in layout.facts.routes if each.prefix == prefix and each.table == MAIN_TABLE)
-            interface = next((each.interface for each in routes if not each.is_own), "")
-            return f"its route to {prefix} through {interface}" if interface else f"its route to {prefix}"
+            return _describe_route(prefix, layout.facts)
     other = next(mesh for mesh in layout.meshes if mesh.address is not None and mesh.address.ip in network)
     return f"the network of its other mesh on {other.interface}"
+
+
+def _describe_route(prefix: IPv4Network, facts: HostFacts) -> str:
+    routes = (each for each in facts.routes if each.prefix == prefix and each.table == MAIN_TABLE)
+    interface = next((each.interface for each in routes if not each.is_own), "")
+    return f"its route to {prefix} through {interface}" if interface else f"its route to {prefix}"
 
 
 def _without_ipv4(mesh: MeshOnHost) -> MeshOnHost:

@@ -8,7 +8,7 @@ from collections.abc import Container
 from smeg.documents.keys import NodeKey
 
 SETTLING_TIME = 300.0
-"""Seconds in which a failure is detected, and an online member passes on its documents."""
+"""Seconds in which a failure is detected, and an online member gossips its documents."""
 
 
 class UnheardMembers:

@@ -21,11 +21,11 @@ from smeg.util.persistent_map import Map
 
 
 class Health(NamedTuple):
-    """What this node knows about the members."""
+    """The members' failures, as far as this node knows them."""
 
     pruned: Container[NodeKey] = ()
     stopped: Container[NodeKey] = ()
-    """Those to leave because their daemon is down (`down_daemons.py`)."""
+    """The members to leave because their daemon is down (`down_daemons.py`)."""
     impaired: Mapping[NodeKey, Container[IPv6Network]] = Map()
     """The IPv4-mapped subnets that each member offers only as a last resort."""
     on_probation: Container[NodeKey] = ()
@@ -46,7 +46,7 @@ def choose_routers(
 
 
 def best_routers(routers: Mapping[NodeKey, Share], health: Health, in_use: NodeKey | None) -> list[NodeKey]:
-    """Those routers of one prefix that rank highest by the first three criteria."""
+    """The routers of one prefix that rank highest by the first three criteria."""
     reachable = [node for node in routers if node not in health.pruned]
     running = [node for node in reachable if node not in health.stopped] or reachable
     marked = {node for node in running if ipv4.mapped(routers[node].network) in health.impaired.get(node, ())}

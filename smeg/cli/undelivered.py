@@ -17,6 +17,4 @@ def undelivered_problem() -> Problem:
 def with_undelivered_changes(problem: Problem, ask: Ask) -> Problem:
     """A repeated removal finds its target gone, which must not pass for a confirmation. Raises `SmegError`."""
     pending = [row["message"] for row in ask(STATUS({}))["problems"] if row["code"] == NOT_DELIVERED.code]
-    if not pending:
-        return problem
-    return replace(problem, message="; ".join([problem.message, *pending]), hint=NOT_DELIVERED.problem("").hint)
+    return replace(problem, message="; ".join([problem.message, *pending]))

@@ -53,7 +53,7 @@ class ExitStatus(TypedDict):
     used: list[str]
     """The names of the exit nodes to which this node routes its internet traffic now."""
     ipv4: NotRequired[Literal["blocked", "direct"]]
-    """What happens to IPv4 traffic while it cannot use them, because of the problem `ipv4-clash`."""
+    """The fate of IPv4 traffic while it cannot use these exit nodes, because of the problem `ipv4-clash`."""
     paused_until: int | None
     """When this node uses its exit node again after `exit off --for`, in seconds since 1970."""
     exceptions: list[str]

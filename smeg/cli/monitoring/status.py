@@ -143,6 +143,13 @@ def _show_problems(problems: Sequence[ProblemRow], label: str, colour: str) -> N
             print_labelled("hint".rjust(len(label)), cell_text(problem, "hint"), "cyan")
 
 
+def _address_fields(row: MeshRow) -> Iterator[tuple[str, str]]:
+    for label, field in _ADDRESS_FIELDS.items():
+        if row.get(field):
+            is_unused = field == "ipv4" and row.get("ipv4_clash")
+            yield label, cell_text(row, field) + (" (not in use)" if is_unused else "")
+
+
 def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:
     """The labels and values about meshes. Keep labels to 7 characters: scripts may rely on the values' column."""
     meshes = result["meshes"]
@@ -152,10 +159,7 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
         state = cell_text(row, "state")
         name = cell_text(row, "name")
         yield "mesh", name if state == "active" else f"{name} ({state})"
-        for label, field in _ADDRESS_FIELDS.items():
-            if row.get(field):
-                is_unused = field == "ipv4" and row.get("ipv4_clash")
-                yield label, cell_text(row, field) + (" (not in use)" if is_unused else "")
+        yield from _address_fields(row)
         if row["members"]:
             yield "online", _online_text(row)
         if is_terminal and row["admins"]:

@@ -36,7 +36,7 @@ class BackupCheck:
         self.damaged: dict[str, DamagedFile] = {}
         """By their paths in the folder."""
         self.meshes: list[StoredMesh] = []
-        """Those whose own files let them run, with their documents."""
+        """The meshes whose own files let them run, with their documents."""
         self._documents, self._has_corrupt_documents = table.peek()
 
         identity, identity_damage = loader.load(folder, IDENTITY_KEY, parse_key, is_expected=True)
@@ -51,7 +51,7 @@ class BackupCheck:
 
     @property
     def usable_meshes(self) -> list[StoredMesh]:
-        """Those that a daemon would run."""
+        """The meshes that a daemon would run."""
         return [] if self.damaged.keys() & {IDENTITY_KEY.name, CURVE_KEY.name} else self.meshes
 
     def add(self, path: str, damage: Damage) -> None:

@@ -139,7 +139,7 @@ def devices_of(states: States, listed: Iterable[Device]) -> list[Device]:
 
 
 def publishable(devices: Sequence[Device], fits: Callable[[Sequence[Device]], bool]) -> tuple[Device, ...]:
-    """Those `devices` that members can read: two merged lists may exceed the limits. The last ones become unlisted, or
+    """The `devices` that members can read: two merged lists may exceed the limits. The last ones become unlisted, or
     else are left out. `fits` says whether a list fits into its annex."""
     by_name = {each.name: each for each in devices}
     # A device from `export --static` cannot be unlisted.

@@ -17,6 +17,6 @@ class Undelivered(Struct, frozen=True):
 
     delivery: Delivery
     keys: tuple[NodeKey, ...] = ()
-    """Those of admin documents."""
+    """The keys of admin documents."""
     labels: tuple[str, ...] = ()
-    """Those of this node's annexes."""
+    """The labels of this node's annexes."""

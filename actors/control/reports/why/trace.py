@@ -85,17 +85,20 @@ class Tracer:
 
         trace = self._with_notes(self._trace_ipv6(to), to)
         if ":" not in text:  # A name stands for both of its host's addresses.
-            for view, ipv4 in self._ipv4_of_same_host(to):
-                if view.ipv4_clash is None:
-                    trace["addresses"].append(str(ipv4))
-                else:
-                    trace["notes"].append(f"{ipv4} is not reached: {view.ipv4_clash.problem.message}")
+            self._add_ipv4_of_same_host(trace, to)
         for view in self._views.values():
             key = view.table.owner_of_address(to)
             if key is not None and key != self._own:
                 paths = PathReport(view, self._own, self._now, self._wall)
                 return {**trace, **paths.fields(key), "endpoints": paths.endpoints(key)}
         return trace
+
+    def _add_ipv4_of_same_host(self, trace: Trace, to: IPv6Address) -> None:
+        for view, address in self._ipv4_of_same_host(to):
+            if view.ipv4_clash is None:
+                trace["addresses"].append(str(address))
+            else:
+                trace["notes"].append(f"{address} is not reached: {view.ipv4_clash.problem.message}")
 
     def _clash_at(self, to: IPv4Address) -> Ipv4Clash | None:
         """The clash of the mesh into which this host would otherwise route the address."""
