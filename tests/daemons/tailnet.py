@@ -66,7 +66,7 @@ class Tailnet:
 
     def up(self, host: Host) -> None:
         self._daemons[host] = host.start(["wireguard-go", "--foreground", INTERFACE])
-        wait_for("the interface is there", lambda: host.run(["wg", "show", INTERFACE], check=False).returncode == 0, 10)
+        wait_for("wireguard-go listens", lambda: _is_listening(host), 10)
         settings = f"private-key /dev/stdin listen-port {_PORT} fwmark {_OWN_PACKET}"
         host.run(["wg", "set", INTERFACE, *settings.split()], input=wireguard_text(_private_key(host)))
         sh(host, f"ip link set {INTERFACE} mtu 1280 up")
@@ -105,6 +105,11 @@ class Tailnet:
     def unroute(self, host: Host, other: Host, *prefixes: str) -> None:
         sh(host, "\n".join(f"ip route delete {each} table 52" for each in prefixes))
         self.route(host, other)
+
+
+def _is_listening(host: Host) -> bool:
+    """`wg` must not ask: it deletes a socket that is bound but does not listen yet, and wireguard-go then exits."""
+    return f"{INTERFACE}.sock" in host.run(["ss", "--unix", "state", "listening"]).stdout
 
 
 def _private_key(host: Host) -> bytes:
