@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Mapping
 
 from msgspec import Struct
 
-from actors.mesh.admin.admins import role_removals
+from actors.mesh.admin.admin_removal import role_removals
 from actors.mesh.admin.evicting_devices import evict_device
 from actors.mesh.admin.invitations import usable_tokens
 from actors.mesh.admin.stale_references import stale_reference_warnings

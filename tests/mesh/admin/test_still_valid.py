@@ -2,14 +2,14 @@
 
 import pytest
 
-from actors.mesh.admin import admins
+from actors.mesh.admin import admin_removal
 from tests.mesh.worlds import quick_mesh
 
 pytestmark = pytest.mark.slow
 
 
 def test_an_admin_is_removed_however_much_it_has_signed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(admins, "MAX_RETAINED", 6)
+    monkeypatch.setattr(admin_removal, "MAX_RETAINED", 6)
     world = quick_mesh(1, 3)
     founder, admin, thief = world.hosts
     founder.ask("admin-add", mesh="demo", node=admin.name)

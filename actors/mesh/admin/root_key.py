@@ -1,0 +1,113 @@
+"""Handles the commands that move or need the root key, and renews the admins' certificates.
+
+Only the root key can certify an admin or renew an admin's certificate. `smeg-cli root export` reads the root key from a
+backup, so that it does not cross the control socket. `smeg.crdt.admins` validates the changes on every node.
+"""
+
+from binascii import a2b_base64
+
+from actors.mesh.admin.admins import newest_certificates
+from actors.mesh.changes import Change
+from actors.mesh.command_handlers import handles
+from actors.mesh.context import MeshContext
+from actors.mesh.lookup import find_member
+from actors.mesh.mailbox import Outbox
+from smeg.commands import admins as commands
+from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
+from smeg.commands.values import InMesh
+from smeg.documents.addresses import node_id
+from smeg.documents.admin_documents import seal_admin_change
+from smeg.documents.certificates import ALL_PREFIXES, AdminCertificate, Grant, Role, new_admin
+from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
+from smeg.documents.removes import AdminChange
+from smeg.errors import LocalError
+from smeg.util.replacing import replace
+
+
+@handles(commands.ADMIN_ADD)
+def add_admin(context: MeshContext, arguments: commands.MemberArguments) -> Change[commands.AddedAdmin]:
+    context.authority.require_root()
+    target = find_member(context.directory, arguments["node"])
+    response: commands.AddedAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
+    if target.key in context.directory.admin_nodes():
+        return Change(response={**response, "already": True, "changed": False})
+    if target.restriction.ends is not None:
+        message = f"the access of {target.record.name} has an expiry, which it could remove as an admin"
+        hint = f"first run `smeg-cli grant {context.directory.mesh_name} {arguments['node']} --lasts never`"
+        raise LocalError("bad-argument", message, hint)
+    # If the member was an admin before, the new certificate needs a higher serial than the revoked ones.
+    serial = max(context.wall(), _highest_earlier_serial(context, target.key) + 1)
+    grant = Grant(Role.PEER, ALL_PREFIXES, exit=True, expires=context.wall() + ADMIN_CERTIFICATE_LIFETIME)
+    return Change(documents=_certify(context, target.key, serial, grant), response=response)
+
+
+def _highest_earlier_serial(context: MeshContext, key: NodeKey) -> int:
+    """The highest serial in the appointments and removals of this key; 0 if there are none."""
+    serials: list[int] = []
+    for change in context.directory.documents(AdminChange):
+        admin = context.verifier.read(change.admin)
+        if isinstance(admin, AdminCertificate) and admin.key == key:
+            serials.append(change.serial)
+    return max(serials, default=0)
+
+
+def renew_admins(context: MeshContext) -> None:
+    """Renew the certificates of admins after half of their lifetime, if the root key is on this node."""
+    if not context.authority.has_root():
+        return
+    wall = context.wall()
+    for admin in newest_certificates(context.directory):
+        remaining = admin.grant.expires - wall
+        if 2 * remaining < ADMIN_CERTIFICATE_LIFETIME:
+            # The serial says since when a node has been an admin, so it stays the same.
+            grant = replace(admin.grant, expires=wall + ADMIN_CERTIFICATE_LIFETIME)
+            documents = _certify(context, admin.key, admin.serial, grant, renewed_at=wall)
+            context.committer.commit(Change(documents=documents))
+
+
+def _certify(context: MeshContext, key: NodeKey, serial: int, grant: Grant, renewed_at: int = 0) -> tuple[bytes, ...]:
+    """Sign an admin certificate with this `serial`, and the change that publishes it. `renewed_at` orders renewals."""
+    signer, root = context.authority.root()
+    certificate = context.verifier.read(new_admin(root, key, serial, grant).raw)
+    assert isinstance(certificate, AdminCertificate)
+    change = seal_admin_change(context.mesh, certificate, signer.document, root, serial=renewed_at, appoints=True)
+    return signer.document.raw, change.raw
+
+
+@handles(commands.ROOT_USE)
+def use_root_key(context: MeshContext, arguments: commands.UseRootRequest) -> Change[commands.RootKeyMoved]:
+    root = _parse_key(arguments["root"])
+    stored = context.committer.stored
+    if node_key(root) != stored.root:
+        hint = "give the root key file of that mesh"
+        raise LocalError("wrong-root", f"this is not the root key of {stored.name}", hint)
+    return set_root_key(context, root)
+
+
+@handles(commands.ROOT_FORGET)
+def forget_root_key(context: MeshContext, arguments: InMesh) -> Change[commands.RootKeyMoved]:
+    return set_root_key(context, None)
+
+
+def set_root_key(context: MeshContext, root: Secret | None) -> Change[commands.RootKeyMoved]:
+    """Save the root key on this node. None deletes it."""
+    stored = context.committer.stored
+    if root == stored.root_seed:
+        return Change(response={"mesh": stored.name, "already": True, "changed": False})
+
+    def saved(now: float) -> list[Outbox]:
+        context.authority.set_root_key(root)
+        return []
+
+    files = replace(stored, root_seed=root)
+    return Change(files=files, response={"mesh": stored.name, "changed": True}, on_saved=saved)
+
+
+def _parse_key(text: str) -> Secret:
+    try:
+        secret = a2b_base64(text, strict_mode=True)
+    except ValueError:
+        secret = b""
+    if len(secret) != KEY_BYTES:
+        raise LocalError("wrong-root", "this is not a root key", "give a file from `smeg-cli root export`")
+    return Secret(secret)
