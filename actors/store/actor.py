@@ -90,7 +90,7 @@ class Disk(Protocol):
         """The meshes whose admin or root keys are in no backup."""
 
     def unbacked_roots(self) -> frozenset[str]:
-        """The meshes whose root key is neither in a backup nor exported."""
+        """The meshes whose root key is on this node, and was not exported."""
 
     def close(self) -> None: ...
 

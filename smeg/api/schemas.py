@@ -17,6 +17,7 @@ from smeg.api.request_types import request_type
 from smeg.commands.checking import constraints_of, fields_of
 
 _SCHEMA_NAMES = {
+    "AddAdminRequest": "OneMember",
     "AddRecordRequest": "NewName",
     "AddedAdmin": "MadeAdmin",
     "AdmissionArguments": "Admitting",
@@ -34,7 +35,6 @@ _SCHEMA_NAMES = {
     "InviteWithQrRequest": "InvitingWithQr",
     "JoinRequest": "Joining",
     "JoinedMesh": "MadeMesh",
-    "MemberArguments": "OneMember",
     "MemberPermissions": "MemberRights",
     "NodePermissions": "RightsOfNode",
     "PermissionArguments": "NamingRights",

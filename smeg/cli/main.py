@@ -69,6 +69,9 @@ COMMANDS = {
         CommandEntry("cancel-token", "membership.tokens", "Cancel a join token, by its ID from `list-tokens`."),
         CommandEntry("history", "access.history", "Show the audit log: joins, evictions and changes by admins."),
         CommandEntry("admin", "access.admins", "List, add or remove admins, who can invite and evict."),
+        CommandEntry(
+            "recovery-code", "access.code_handover", "Show the recovery code of MESH once, and delete it here."
+        ),
         CommandEntry("root", "access.root_key", "Move the root key, which appoints admins, to a safe place."),
     ),
     "Meshes": (

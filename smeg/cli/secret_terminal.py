@@ -11,7 +11,7 @@ import termios
 import time
 import tty
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import click
 
@@ -47,7 +47,8 @@ def hidden_input() -> Iterator[None]:
     try:
         yield
     finally:
-        termios.tcsetattr(terminal, termios.TCSAFLUSH, saved)
+        with suppress(termios.error):  # The terminal may be gone.
+            termios.tcsetattr(terminal, termios.TCSAFLUSH, saved)
 
 
 def read_answer(seconds: float) -> str | None:

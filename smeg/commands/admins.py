@@ -54,17 +54,26 @@ class MemberArguments(InMesh):
     """The name or id of a member."""
 
 
+class AddAdminRequest(MemberArguments):
+    root: NotRequired[str]
+    """The root key in base64, if it is not on this node. It is not saved."""
+
+
 class AddedAdmin(Changed):
     admin: str
     """The name of the new admin."""
     node: str
     already: NotRequired[bool]  # The member was an admin before this request.
+    renewed: NotRequired[int]
+    """How many admins' certificates were renewed, because half of their lifetime was over."""
 
 
 ADMIN_ADD = Command(
-    "admin-add", MemberArguments, AddedAdmin,
-    "Make a member an admin, who can invite and evict. Needs the root key on this node.",
-    actor="mesh", effect="update", requires=("documents",), http=Http("POST /meshes/{mesh}/admins", "add_admin", 201),
+    "admin-add", AddAdminRequest, AddedAdmin,
+    "Make a member an admin, who can invite and evict. Needs the root key on this node. Otherwise run "
+    "`smeg-cli admin add`, which asks for the recovery code.",
+    actor="mesh", effect="update", requires=("documents",),
+    http=Http("POST /meshes/{mesh}/admins", "add_admin", 201, internal=("root",)),
 )  # fmt: skip
 
 

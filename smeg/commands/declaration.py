@@ -30,7 +30,7 @@ class Http:
 
     `route` is like `PUT /meshes/{mesh}/alias`. `name` is the operation id, by default the name of the command or
     function. Arguments that are not in the path are query parameters for GET and DELETE. For other methods they are in
-    the body, unless `query` lists them. The operation does not offer the `internal` ones, which the daemon sets.
+    the body, unless `query` lists them. The operation does not offer the `internal` ones, such as secret keys.
     """
 
     def __init__(

@@ -308,6 +308,8 @@ class EvictRequest(InMesh):
 class Guest(NodeName):  # A member that the evicted node had admitted.
     stays: bool
     """Whether the node is still a member, although the evicted node had admitted it."""
+    self: bool
+    """Whether it is this node."""
 
 
 class Evicted(Changed, Delivered):

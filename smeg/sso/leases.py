@@ -45,10 +45,10 @@ def unmet_conditions(ask: Ask, mesh: str) -> list[LocalError]:
         admins = ask(ADMIN_LIST({"mesh": row["id"]}))
         if admins["root"]:
             message = f"this node has the root key of {name}, which a compromised service could use"
-            hint = f"move it away with `smeg-cli root export {name} FILE` and `smeg-cli root forget {name}`"
+            hint = f"move it away with `smeg-cli recovery-code {name}`"
             found.append(LocalError("has-root-key", message, hint))
         if row["id"] == mesh and not any(admin["self"] for admin in admins["admins"]):
-            hint = f"run `smeg-cli admin add {name} NODE` where the root key is"
+            hint = f"run `smeg-cli admin add {name} NODE` on another member, with the recovery code"
             found.append(LocalError("not-an-admin", f"this node is not an admin of {name}", hint))
     if ask(RULES({"mesh": mesh}))["text"] is None:
         message = "the mesh has no access rules, so everybody who signs in would reach everything"

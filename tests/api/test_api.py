@@ -338,6 +338,7 @@ def test_no_token_is_ever_repeated_or_logged(api: Service, daemons: list[Daemon]
 
 def test_a_second_admin_is_made_and_may_invite_until_that_is_taken_back(api: Service, daemons: list[Daemon]) -> None:
     assert [row["name"] for row in api.get(f"{MESH}/admins")["admins"]] == ["d0"]
+    assert api.refuses("POST", f"{MESH}/admins", {"node": "d1", "root": "A" * 43 + "="})[1] == "bad-request"
     status, made = api.ask("POST", f"{MESH}/admins", {"node": "d1"})
     assert (status, made["admin"]) == (201, "d1")
     wait_for("it may invite", lambda: _may_invite(daemons[1]), 20)

@@ -31,23 +31,22 @@ def test_an_exit_and_its_user_get_a_note_if_it_carries_only_ipv6() -> None:
     assert offered.code == used.code == "exit-ipv6-only"
 
 
-def test_admin_keys_that_exist_only_here_are_one_note() -> None:
+def test_root_keys_on_this_machine_are_one_note_that_names_the_recovery_code() -> None:
     views = [MeshView(letter * 32, name) for letter, name in zip("abc", ("home", "shop", "lab"), strict=True)]
     first, everything = frozenset({views[0].id}), frozenset(view.id for view in views)
-    (one,) = notes(views, m.KeysWithoutBackup(first, first))
-    assert one.message == (
-        "the admin key of home exists only on this machine; if it is lost, nobody can invite or evict members"
-    )
-    (all_,) = notes(views, m.KeysWithoutBackup(everything))
-    assert all_.message.startswith("the admin keys of home, lab and shop exist only on this machine")
+    for without_backup in (first, frozenset()):
+        (one,) = notes(views, m.KeysWithoutBackup(without_backup, first))
+        assert one.message.startswith("the root key of home is still on this machine")
+        assert "`smeg-cli recovery-code home`" in one.hint
+    (all_,) = notes(views, m.KeysWithoutBackup(everything, everything))
+    assert all_.message.startswith("the root keys of home, lab and shop are still on this machine")
 
 
-def test_with_a_second_admin_only_the_root_key_gets_a_note() -> None:
-    view = MeshView("a" * 32, "home", admin_count=2)
-    mesh = frozenset({view.id})
-    assert notes([view], m.KeysWithoutBackup(mesh)) == []
-    (note,) = notes([view], m.KeysWithoutBackup(mesh, mesh))
-    assert note.message == "the root key of home exists only on this machine; if it is lost, nobody can add admins"
+def test_an_admin_key_without_a_backup_gets_a_note_unless_there_is_a_second_admin() -> None:
+    keys = m.KeysWithoutBackup(frozenset({"a" * 32}))
+    (note,) = notes([MeshView("a" * 32, "home")], keys)
+    assert "smeg-cli backup" in note.hint
+    assert notes([MeshView("a" * 32, "home", admin_count=2)], keys) == []
 
 
 def test_a_shared_name_gets_a_note_and_an_offline_holder_is_offered_to_forget() -> None:

@@ -20,11 +20,11 @@ printf '#!/bin/sh\\n' > bin/git
 chmod +x bin/*
 """
 _TERMINAL = """
-import os, pty, sys
+import os, pathlib, pty, re, sys
 pid, terminal = pty.fork()
 if not pid:
-    os.execvp("sh", ["sh", "-ec", "PATH=/run/home/bin:$PATH\\n" + sys.argv[1]])
-output = b""
+    os.execvp("sh", ["sh", "-ec", "export TERM=xterm PATH=/run/home/bin:$PATH\\n" + sys.argv[1]])
+output, saved = b"", pathlib.Path("/run/home/recovery-code")
 while True:
     try:
         piece = os.read(terminal, 4096)
@@ -37,10 +37,15 @@ while True:
         os.write(terminal, b"correct horse\\n")
     elif output.endswith(b"[y/N]: "):
         os.write(terminal, b"y\\n")
-sys.stdout.buffer.write(output.replace(b"\\r", b""))
+    elif code := re.search(rb"(\\w{4}-){13}\\w{4}$", output[-80:]):
+        saved.write_bytes(code[0])
+        os.write(terminal, b"\\n")
+    elif output.endswith((b"nothing to skip: ", b"Recovery code: ")):
+        os.write(terminal, saved.read_bytes() + b"\\n")
+sys.stdout.buffer.write(output.replace(b"\\r\\x1b[K", b"\\n").replace(b"\\r", b""))
 sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
 """
-"""Runs commands on a terminal, types a passphrase where one is asked for, and agrees to questions."""
+"""Runs commands on a terminal, saves a recovery code, types it and passphrases on request, and agrees to questions."""
 
 
 def make_public(host: Host, address: str) -> None:

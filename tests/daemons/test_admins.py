@@ -70,11 +70,9 @@ def test_a_lost_disk_is_restored_from_a_backup(nodes: list[Node]) -> None:
     host = node.host
     node.call("new-mesh", name="own")
     node.call("put-alias", mesh="own", alias="printer")
-    assert "admin-key-only-here" in [note["code"] for note in node.call("status")["notes"]]
-    assert "smeg-cli backup" in node.cli_in_process("status", check=False).stdout
+    assert "smeg-cli recovery-code own" in node.cli_in_process("status", check=False).stdout
 
     node.ask("backup", "home.backup", *PASSPHRASE, input=TYPED)
-    assert not node.call("status")["notes"]
     assert b"printer" not in (host.folder / "home.backup").read_bytes()
     address = node.address("own")
     restore = ("restore", "home.backup", "--config", "node.yaml", *PASSPHRASE)

@@ -7,6 +7,7 @@ ROOT = Path(__file__).parents[2]
 EXAMPLE = "7-amber-fox@203.0.113.7"
 """The short code in the examples of the documentation. Readers type their own code in its place."""
 _VARYING = {
+    r"(\w{4}-){13}\w{4}": "RECOVERY",
     r"\d+-[a-z]+-[a-z]+@": "CODE@",
     r"\bfd[0-9a-f]{2}:[0-9a-f:]+": "IPV6",
     r"\b10(\.\d+){3}": "IPV4",

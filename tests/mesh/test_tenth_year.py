@@ -9,7 +9,8 @@ from tests.mesh.worlds import codes, days_pass, formed_mesh
 pytestmark = pytest.mark.slow
 
 
-def test_an_admin_asks_for_the_root_key_in_time_and_that_helps():
+@pytest.mark.parametrize("request_name", ["admin-add", pytest.param("root-use", marks=pytest.mark.long)])
+def test_an_admin_asks_for_the_root_key_in_time_and_that_helps(request_name):
     world = formed_mesh(2, repair_interval=10.0)
     admin = world.hosts[0]
     root = admin.disk.load().meshes[0].root_seed
@@ -20,6 +21,6 @@ def test_an_admin_asks_for_the_root_key_in_time_and_that_helps():
         world.run(25)
     for host in world.hosts:
         (problem,) = host.dashboard.status(None, 0.0)["problems"]
-        assert "root use" in problem["hint"]
-    admin.ask("root-use", mesh="demo", root=b64encode(root.reveal()).decode())
+        assert "admin add demo" in problem["hint"]
+    admin.ask(request_name, mesh="demo", node="host1", root=b64encode(root.reveal()).decode())
     assert world.run(60, lambda: not any(map(codes, world.hosts)))

@@ -34,7 +34,7 @@ def test_setup_says_how_to_fix_each_mistake(site):
     before = site.folders.settings.read_bytes()
     done = site.setup("--socket", str(site.founder.socket), "--mesh", "open", secret="wrong")
     assert done.exit_code == 1
-    for remedy in ("root forget home", "root forget open", "rules edit", "valid client id and secret"):
+    for remedy in ("recovery-code home", "recovery-code open", "rules edit", "valid client id and secret"):
         assert remedy in done.output
     assert "its issuer is" in site.setup("--issuer", site.provider.issuer + "/").output
     assert "does not use HTTPS" in site.setup("--issuer", "http://127.0.0.1:9").output

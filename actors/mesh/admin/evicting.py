@@ -78,7 +78,7 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
         "evicted": target.record.name if target is not None else name,
         "node": node_id(node),
         "tunnels": [wireguard_text(effects.target.certified.wireguard) for effects in evictions],
-        "guests": _admitted_rows(evictions, node),
+        "guests": _admitted_rows(evictions, node, directory.own),
         "ended_tokens": ended_tokens,
         "valid_tokens": [],
         "warnings": stale_reference_warnings(directory, removed, context.wall()) + _lost_devices(inventory, removed),
@@ -132,12 +132,17 @@ def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[E
     return list(evictions.values())
 
 
-def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey) -> list[Guest]:
+def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey, own: NodeKey) -> list[Guest]:
     """For the response: the affected members other than `node`, and whether they stay."""
     removed = {each.key: each for each in _removed_members(evictions)}
     staying = {each.key: each for effects in evictions for each in effects.staying}
     return [
-        {"node": node_id(member.key), "name": member.record.name, "stays": member.key not in removed}
+        {
+            "node": node_id(member.key),
+            "name": member.record.name,
+            "stays": member.key not in removed,
+            "self": member.key == own,
+        }
         for member in sorted((removed | staying).values(), key=lambda member: member.record.name)
         if member.key != node
     ]

@@ -1,7 +1,7 @@
 """Handles the commands that move or need the root key, and renews the admins' certificates.
 
-Only the root key can certify an admin or renew an admin's certificate. `smeg-cli root export` reads the root key from a
-backup, so that it does not cross the control socket. `smeg.crdt.admins` validates the changes on every node.
+Only the root key can certify an admin or renew an admin's certificate. `smeg-cli` reads the root key from a backup,
+because no command returns it. `smeg.crdt.admins` validates the changes on every node.
 """
 
 from binascii import a2b_base64
@@ -18,19 +18,33 @@ from smeg.commands.values import InMesh
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_admin_change
 from smeg.documents.certificates import ALL_PREFIXES, AdminCertificate, Grant, Role, new_admin
-from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
+from smeg.documents.keys import KEY_BYTES, NodeKey, Secret
 from smeg.documents.removes import AdminChange
 from smeg.errors import LocalError
 from smeg.util.replacing import replace
 
+type RootSigner = tuple[AdminCertificate, Secret]
+
+
+def root_signer(context: MeshContext, borrowed: str | None) -> RootSigner:
+    """The root key that a request has brought in base64, or else the one on this node. Raises `LocalError`."""
+    return context.authority.root(None if borrowed is None else _parse_key(borrowed))
+
 
 @handles(commands.ADMIN_ADD)
-def add_admin(context: MeshContext, arguments: commands.MemberArguments) -> Change[commands.AddedAdmin]:
-    context.authority.require_root()
+def add_admin(context: MeshContext, arguments: commands.AddAdminRequest) -> Change[commands.AddedAdmin]:
+    root = root_signer(context, arguments.get("root"))
     target = find_member(context.directory, arguments["node"])
     response: commands.AddedAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
+
+    # A borrowed key is gone after this command, so `renew_admins` never sees it.
+    due = _due_for_renewal(context)
+    renewals = _renewals(context, root, due)
+    if due:
+        response["renewed"] = len(due)
     if target.key in context.directory.admin_nodes():
-        return Change(response={**response, "already": True, "changed": False})
+        return Change(documents=renewals, response={**response, "already": True, "changed": bool(due)})
+
     if target.restriction.ends is not None:
         message = f"the access of {target.record.name} has an expiry, which it could remove as an admin"
         hint = f"first run `smeg-cli grant {context.directory.mesh_name} {arguments['node']} --lasts never`"
@@ -38,7 +52,8 @@ def add_admin(context: MeshContext, arguments: commands.MemberArguments) -> Chan
     # If the member was an admin before, the new certificate needs a higher serial than the revoked ones.
     serial = max(context.wall(), _highest_earlier_serial(context, target.key) + 1)
     grant = Grant(Role.PEER, ALL_PREFIXES, exit=True, expires=context.wall() + ADMIN_CERTIFICATE_LIFETIME)
-    return Change(documents=_certify(context, target.key, serial, grant), response=response)
+    documents = (*_certify(context, root, target.key, serial, grant), *renewals)
+    return Change(documents=tuple(dict.fromkeys(documents)), response=response)
 
 
 def _highest_earlier_serial(context: MeshContext, key: NodeKey) -> int:
@@ -52,36 +67,42 @@ def _highest_earlier_serial(context: MeshContext, key: NodeKey) -> int:
 
 
 def renew_admins(context: MeshContext) -> None:
-    """Renew the certificates of admins after half of their lifetime, if the root key is on this node."""
-    if not context.authority.has_root():
-        return
+    """Renew the certificates of admins that are due, if the root key is on this node."""
+    if context.authority.has_root() and (due := _due_for_renewal(context)):
+        context.committer.commit(Change(documents=_renewals(context, context.authority.root(), due)))
+
+
+def _due_for_renewal(context: MeshContext) -> list[AdminCertificate]:
+    """The certificates of admins that are past half of their lifetime."""
+    limit = context.wall() + ADMIN_CERTIFICATE_LIFETIME / 2
+    return [admin for admin in newest_certificates(context.directory) if admin.grant.expires < limit]
+
+
+def _renewals(context: MeshContext, root: RootSigner, admins: list[AdminCertificate]) -> tuple[bytes, ...]:
     wall = context.wall()
-    for admin in newest_certificates(context.directory):
-        remaining = admin.grant.expires - wall
-        if 2 * remaining < ADMIN_CERTIFICATE_LIFETIME:
-            # The serial says since when a node has been an admin, so it stays the same.
-            grant = replace(admin.grant, expires=wall + ADMIN_CERTIFICATE_LIFETIME)
-            documents = _certify(context, admin.key, admin.serial, grant, renewed_at=wall)
-            context.committer.commit(Change(documents=documents))
+    documents: list[bytes] = []
+    for admin in admins:
+        # The serial says since when a node has been an admin, so it stays the same.
+        grant = replace(admin.grant, expires=wall + ADMIN_CERTIFICATE_LIFETIME)
+        documents += _certify(context, root, admin.key, admin.serial, grant, renewed_at=wall)
+    return tuple(dict.fromkeys(documents))
 
 
-def _certify(context: MeshContext, key: NodeKey, serial: int, grant: Grant, renewed_at: int = 0) -> tuple[bytes, ...]:
+def _certify(
+    context: MeshContext, root: RootSigner, key: NodeKey, serial: int, grant: Grant, renewed_at: int = 0
+) -> tuple[bytes, ...]:
     """Sign an admin certificate with this `serial`, and the change that publishes it. `renewed_at` orders renewals."""
-    signer, root = context.authority.root()
-    certificate = context.verifier.read(new_admin(root, key, serial, grant).raw)
+    signer, seed = root
+    certificate = context.verifier.read(new_admin(seed, key, serial, grant).raw)
     assert isinstance(certificate, AdminCertificate)
-    change = seal_admin_change(context.mesh, certificate, signer.document, root, serial=renewed_at, appoints=True)
+    change = seal_admin_change(context.mesh, certificate, signer.document, seed, serial=renewed_at, appoints=True)
     return signer.document.raw, change.raw
 
 
 @handles(commands.ROOT_USE)
 def use_root_key(context: MeshContext, arguments: commands.UseRootRequest) -> Change[commands.RootKeyMoved]:
-    root = _parse_key(arguments["root"])
-    stored = context.committer.stored
-    if node_key(root) != stored.root:
-        hint = "give the root key file of that mesh"
-        raise LocalError("wrong-root", f"this is not the root key of {stored.name}", hint)
-    return set_root_key(context, root)
+    _, seed = root_signer(context, arguments["root"])
+    return set_root_key(context, seed)
 
 
 @handles(commands.ROOT_FORGET)
@@ -109,5 +130,7 @@ def _parse_key(text: str) -> Secret:
     except ValueError:
         secret = b""
     if len(secret) != KEY_BYTES:
-        raise LocalError("wrong-root", "this is not a root key", "give a file from `smeg-cli root export`")
+        raise LocalError(
+            "wrong-root", "this is not a root key", "give the recovery code, or a file from `smeg-cli root export`"
+        )
     return Secret(secret)

@@ -30,7 +30,7 @@ const WORDS = {
   "rules-on-trial": [null, "keep them or roll them back in the tab Rules"],
   "rules-not-enforced": [null, "the tab Rules shows who enforces them"],
   "rules-not-everywhere": [null, "the tab Rules shows who enforces the rules"],
-  "no-root-key": [null, "use the web UI of the machine that created the mesh"],
+  "no-root-key": [null, "add the admin on the command line, which asks for the recovery code"],
   "no-rules": [null, `to limit a guest, ${BY_REACH}`],
   "reach-needed": [null, `${BY_REACH}, or write access rules first`],
   "lasts-needed": [null, "choose a value for 'Access lasts'"],

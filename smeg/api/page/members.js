@@ -13,7 +13,7 @@ const NEEDS_API_TOKEN =
 
 const noRootKey = (world) =>
   `The root key, which appoints admins, is not on ${world.ownName}. ` +
-  "Change admins where the mesh was created, or first run `smeg-cli root use FILE` on this machine.";
+  "To add an admin, run `smeg-cli admin add NODE` on any member. It asks for the recovery code.";
 
 export function removeDevice(client, device, changed) {
   open(
@@ -194,9 +194,11 @@ function forgetRoot(client, world, mesh, changed) {
       h(
         "p",
         {},
-        "Back it up first with ",
+        "Save it first with ",
+        h("code", {}, `smeg-cli recovery-code ${mesh.name}`),
+        " or ",
         h("code", {}, `smeg-cli root export ${mesh.name} FILE`),
-        ", and store the file elsewhere.",
+        ", and keep it elsewhere.",
       ),
     ],
     "Delete",

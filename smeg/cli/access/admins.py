@@ -2,6 +2,7 @@
 
 import click
 
+from smeg.cli.access.recovery_code import ask_for_code
 from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.membership.removal_warnings import report_cancelled_tokens, warn_of_lost_devices
 from smeg.cli.output import Cell, local_time, name_and_id, short_id, show_rows
@@ -9,7 +10,7 @@ from smeg.cli.parameters import NODE, Duration, mesh_argument
 from smeg.cli.program import report, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.removal_impact import removal_warnings
-from smeg.commands.admins import ADMIN_ADD, ADMIN_LIST, ADMIN_REMOVE, AdminList, AdminRow, KeptOut
+from smeg.commands.admins import ADMIN_ADD, ADMIN_LIST, ADMIN_REMOVE, AddAdminRequest, AdminList, AdminRow, KeptOut
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.meshes import DEVICES_LOST
 
@@ -37,8 +38,7 @@ def _show_admins(result: AdminList) -> None:
     }
     show_rows(result["admins"], columns)
     if result["root"]:
-        hint = "the root key is on this node; `smeg-cli root export FILE` and `root forget` put it in a safe place"
-        report("hint", hint)
+        report("hint", "the root key is on this node; `smeg-cli recovery-code` moves it off")
 
 
 def _admin_name(row: AdminRow) -> str:
@@ -55,12 +55,17 @@ def _admin_name(row: AdminRow) -> str:
 def add(settings: CliSettings, mesh: str, node: str) -> None:
     """Make NODE an admin of MESH, with a key of its own.
 
-    This needs the root key, which is on the node that created MESH. On any other node, run `smeg-cli root use FILE`
-    first.
+    Run this on any member. Unless the root key is on this node, the command asks for the recovery code, or reads it
+    from standard input, and does not save it. It also renews the admins' certificates that are older than five years.
     """
     node = confirm_id_prefix(settings, mesh, node, "Make {} an admin")
-    result = settings.ask(ADMIN_ADD({"mesh": mesh, "node": node}))
+    request: AddAdminRequest = {"mesh": mesh, "node": node}
+    if not settings.ask(ADMIN_LIST({"mesh": mesh}))["root"]:
+        request["root"] = ask_for_code()
+    result = settings.ask(ADMIN_ADD(request))
     show_done(settings, result, f"{name_and_id(result['admin'], result['node'])} is an admin of {mesh}")
+    if result.get("renewed") and settings.machine_format is None:
+        report("done", "renewed the admins' certificates that were older than five years")
 
 
 @admin.command()

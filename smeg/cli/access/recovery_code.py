@@ -29,7 +29,7 @@ def ask_for_code() -> str:
     return b64encode(seed).decode()
 
 
-def no_code_error() -> LocalError:
+def _no_code_error() -> LocalError:
     message = "the root key is not on this node, and no recovery code was given"
     hint = "type the code at a terminal, or give it on standard input; or first run `smeg-cli root use FILE`"
     return LocalError("no-root-key", message, hint)
@@ -37,13 +37,13 @@ def no_code_error() -> LocalError:
 
 def _seed_in(text: str) -> bytes:
     if not significant_characters(text):
-        raise no_code_error()
+        raise _no_code_error()
     return read_code(text)
 
 
 def _prompt() -> bytes:
     if not sys.stderr.isatty() or not is_in_foreground():
-        raise no_code_error()  # Nobody would see the question.
+        raise _no_code_error()  # Nobody would see the question.
     with hidden_input():
         for _ in range(MAX_ATTEMPTS - 1):
             try:

@@ -77,8 +77,7 @@ class _Restored(NamedTuple):
 def backup(settings: CliSettings, file: Path, passphrase_file: str | None, config_file: Path | None) -> int:
     """Save the keys, meshes and settings of this node in an encrypted file.
 
-    smeg-node can keep running. Keep FILE on another machine: if the last admin key of a mesh is lost, nobody can invite
-    or evict. `smeg-cli restore FILE` restores the backup.
+    smeg-node can keep running. Keep FILE on another machine. `smeg-cli restore FILE` restores the backup.
 
     If a file of this node is damaged, the backup has the rest, and the exit status is 3.
     """

@@ -8,6 +8,7 @@ from smeg.cli.membership.meshes import show_membership, show_new_membership
 from smeg.cli.network_parameters import mesh_ipv4_network
 from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
+from smeg.cli.setup.recovery_offer import offer_recovery_code
 from smeg.client.ipv4 import NO_IPV4
 from smeg.client.new_mesh import create_mesh
 
@@ -24,7 +25,9 @@ def _network_or_none(text: str) -> str:
 def new_mesh(settings: CliSettings, name: str, ipv4: str | None) -> None:
     """Create a mesh with this node as its first member.
 
-    This node gets the admin key of the mesh, and so can invite and evict others.
+    This node gets the admin key of the mesh, and so can invite and evict others. At a terminal, the command ends by
+    showing the mesh's recovery code.
     """
     created = create_mesh(settings.ask, name, ipv4)
     settings.show(created, show_membership if ipv4 == NO_IPV4 else partial(show_new_membership, settings))
+    offer_recovery_code(settings, created["mesh"])

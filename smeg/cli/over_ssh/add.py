@@ -14,6 +14,7 @@ from typing import TypedDict, Unpack
 import click
 
 from smeg.cli.expiry_parameters import lasts_option, set_lasts
+from smeg.cli.interrupts import signals_as_interrupts
 from smeg.cli.network.dns_wait import await_names, dns_names
 from smeg.cli.network_parameters import member_ipv4, prefix, tag
 from smeg.cli.over_ssh import common
@@ -22,6 +23,7 @@ from smeg.cli.parameters import name as name_type
 from smeg.cli.parameters import one_of, only_mesh, owner_option
 from smeg.cli.program import FAILED, report, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.cli.setup.recovery_offer import offer_recovery_code
 from smeg.client.redaction import problem_fields
 from smeg.client.remote.adding import AddJob, AddRequest, mesh_to_add_to
 from smeg.client.remote.builds import Builds
@@ -97,7 +99,7 @@ def add(
     _check_options(options, hosts)
     destinations = {host: with_default_port(host, port) for host in hosts}
     daemon = common.own_node(settings)
-    with common.signals_as_interrupts(), closing(Builds(packages)) as builds, ExitStack() as connections:
+    with signals_as_interrupts(), closing(Builds(packages)) as builds, ExitStack() as connections:
         needs_setup = needs_up(settings, daemon, mesh)
         target_mesh = None if needs_setup else mesh_to_add_to(daemon, mesh or only_mesh(daemon))
 
@@ -106,13 +108,16 @@ def add(
             report("note", "no machine was changed")
             return _conclude(settings, target_mesh, {host: failures.get(host, {}) for host in hosts}, changed=False)
 
+        has_created_mesh = False
         if target_mesh is None:
-            bring_up(settings, mesh)
+            has_created_mesh = bring_up(settings, mesh)
             target_mesh = mesh_to_add_to(daemon, mesh or only_mesh(daemon))
         admission = _admission(target_mesh, options)
         request = AddRequest(daemon, target_mesh, admission, options["name"], options["ipv4_address"])
         results = _run_all(request, {host: AddJob(request, machine) for host, machine in machines.items()})
         _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
+    if has_created_mesh:  # Also if a host has failed, because the next run creates no mesh.
+        offer_recovery_code(settings, target_mesh)
     return _conclude(settings, target_mesh, results, changed=needs_setup)
 
 

@@ -2,9 +2,6 @@
 
 import getpass
 import os
-import signal
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
 from threading import Lock
 
 import click
@@ -71,13 +68,3 @@ def report_progress(machine: str, text: str, label: str = "step") -> None:
 def report_failure(machine: str, problem: Problem) -> None:
     with _print_lock:
         report_error(replace(problem, message=f"{machine}: {problem.message}"))
-
-
-@contextmanager
-def signals_as_interrupts() -> Iterator[None]:
-    """Treat SIGTERM and a closed terminal like Ctrl-C, so that the command cleans up. `nohup` still works."""
-    with ExitStack() as handlers:
-        for number in (signal.SIGTERM, signal.SIGHUP):
-            if signal.getsignal(number) is signal.SIG_DFL:
-                handlers.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
-        yield

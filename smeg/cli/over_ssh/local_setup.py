@@ -35,8 +35,9 @@ def needs_up(settings: CliSettings, local: DaemonClient, name: str | None) -> bo
     return True
 
 
-def bring_up(settings: CliSettings, name: str | None) -> None:
-    """Start smeg-node, and create a mesh unless the daemon turns out to have a mesh. Raises `LocalError`."""
+def bring_up(settings: CliSettings, name: str | None) -> bool:
+    """Start smeg-node, and create a mesh unless it turns out to have one. True if it has created one. Raises
+    `LocalError`."""
     service = start_daemon(settings, {})
     if service["started"]:
         report("step", "started smeg-node on this machine")
@@ -48,5 +49,7 @@ def bring_up(settings: CliSettings, name: str | None) -> None:
     else:
         check_not_evicted(settings)
     membership = find_or_create_mesh(settings, name=None if name is None else label_or_text(name), deadline=None)
-    if membership.get("did") == "made":
+    has_created = membership.get("did") == "made"
+    if has_created:
         report("step", f"this machine had no mesh, so it has created the mesh {membership['mesh']['name']}")
+    return has_created

@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from smeg.cli.id_prefixes import confirm_id_prefix
+from smeg.cli.interrupts import signals_as_interrupts
 from smeg.cli.mesh_of_machine import mesh_with
 from smeg.cli.over_ssh import common
 from smeg.cli.parameters import NODE
@@ -84,7 +85,7 @@ def upgrade(
             ssh_ports[member["node"]] = own_port
 
     logins = MemberLogins(daemon, member_list, user, keys, ssh_ports)
-    with common.signals_as_interrupts(), closing(Builds(packages, only_sources=from_source)) as builds:
+    with signals_as_interrupts(), closing(Builds(packages, only_sources=from_source)) as builds:
         upgrader = Upgrader(daemon, builds, mesh_id, logins.log_in, common.ask_password, dry_run)
         rows = _upgrade_sequentially(upgrader, selected)
 

@@ -32,6 +32,7 @@ from smeg.cli.setup.ipv4_wait import ChosenAddress, await_address
 from smeg.cli.setup.join_or_create import DEFAULT_MESH, MeshSetup, check_not_evicted, find_or_create_mesh, join
 from smeg.cli.setup.local_ports import LocalPorts, await_local_ports, postpone_forwards, save_forwards, show_local_ports
 from smeg.cli.setup.mesh_wait import await_active_meshes
+from smeg.cli.setup.recovery_offer import offer_recovery_code
 from smeg.cli.setup.reply_wait import ping_members
 from smeg.cli.setup.userspace import userspace_values
 from smeg.cli.sudo import with_sudo
@@ -223,6 +224,8 @@ def up(
     if rules_problem is not None and all(each["code"] != rules_problem.code for each in result["problems"]):
         result["problems"].append(problem_row(rules_problem))  # `status` does not list a wait that has timed out.
     settings.show(result, lambda _: _show_result(result, wants_invite, settings.ask))
+    if membership.get("did") == "made":
+        offer_recovery_code(settings, membership["mesh"])
     has_refusal = "ipv4_refusal" in result or bool(result.get("refused_names"))
     is_unhealthy = is_isolated or has_refusal or bool(result["port_problems"])
     return UNHEALTHY if is_unhealthy else 0

@@ -33,6 +33,7 @@ from smeg.edges.disk.exit_override import map_excepted_users, parse_exit_overrid
 from smeg.edges.disk.files import (
     PRIVATE_FILE,
     append_suffix,
+    clear_archives,
     ensure_private_folder,
     store_errors,
     sync_folder,
@@ -69,8 +70,7 @@ def write_archive(
     """
     archive = scratch / "backup"
     with store_errors(f"copy the state in {folder} to {scratch}"):
-        for leftover in scratch.glob(".backup*.tmp"):
-            leftover.unlink(missing_ok=True)
+        clear_archives(scratch)
         database = temporary_for(append_suffix(archive, ".db"))
         target = temporary_for(archive)
         try:

@@ -132,6 +132,12 @@ def clear_temporaries(folder: Path) -> None:
             (folder / name).unlink(missing_ok=True)
 
 
+def clear_archives(folder: Path) -> None:
+    """Remove the unencrypted archives that interrupted backups have left in a folder. Raises `OSError`."""
+    for leftover in folder.glob(".backup*.tmp"):
+        leftover.unlink(missing_ok=True)
+
+
 def temporary_for(path: Path) -> Path:
     """The path of a temporary file that will replace `path`. `clear_temporaries` removes it after a crash."""
     return path.with_name(f".{path.name}.{os.urandom(6).hex()}.tmp")

@@ -23,7 +23,14 @@ from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.documents.keys import Secret
 from smeg.edges.disk import loader
 from smeg.edges.disk import state_files as files
-from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, ensure_private_folder, sync_folder, write_file
+from smeg.edges.disk.files import (
+    PRIVATE_FILE,
+    append_suffix,
+    clear_archives,
+    ensure_private_folder,
+    sync_folder,
+    write_file,
+)
 from smeg.edges.disk.keyfiles import encode_key, parse_key, write_secret
 from smeg.edges.disk.mesh_description import PUBLIC_KEY_OF, ROTATION_KEYS, Description, encode, parse, secret_keys
 from smeg.errors import LocalError, Problem, RemoteError
@@ -143,8 +150,8 @@ class MeshFolder:
         has_copy = any((self.path / name).exists() for name in (BACKED_UP, EXPORTED))
         return self.is_mesh() and bool(self._signing_key_files()) and not has_copy
 
-    def has_root_without_copy(self) -> bool:
-        return self.has_keys_without_copy() and (self.path / "root.key").exists()
+    def has_unexported_root(self) -> bool:
+        return self.is_mesh() and (self.path / files.ROOT_KEY.name).exists() and not (self.path / EXPORTED).exists()
 
     def recover(self) -> bool:
         """Complete an interrupted save, or clear away an unfinished join. Returns whether the mesh exists."""
@@ -211,12 +218,17 @@ class MeshFolder:
         return loader.staged(self.path, files.DEVICE_STATES, _parse_device_states, msgspec.json.encode(states))
 
     def forget_root(self) -> None:
-        """Delete the root key. Raises `LocalError` (`root-not-exported`) if it was not exported."""
+        """Delete every copy of the root key. Raises `LocalError` (`root-not-exported`) if it was not exported."""
         if not (self.path / EXPORTED).exists():
-            hint = "save it first: `smeg-cli root export FILE`"
+            hint = "save it first: `smeg-cli recovery-code`, or `smeg-cli root export FILE`"
             raise LocalError("root-not-exported", "the root key is nowhere else", hint)
-        (self.path / "root.key").unlink(missing_ok=True)
-        sync_folder(self.path)
+        state = self.path.parent.parent
+        clear_archives(state)
+        # The key may also be staged, damaged, or in a folder of this mesh that was left or set aside.
+        pattern = f"{files.MESHES}/{self.path.name}*/*{files.ROOT_KEY.name}*"
+        for key in [*state.glob(f"{files.OLD_STATE.name}/{pattern}"), *state.glob(pattern)]:
+            key.unlink(missing_ok=True)
+            sync_folder(key.parent)
 
     def set_aside_or_remove(self, reason: str) -> Problem | None:
         """Delete the remains of an unfinished join or removal. If they include a root or admin key, rename the folder

@@ -160,7 +160,7 @@ MESH_FILES = (
     FORMER_KEY := _key("former.key", Policy.SETTING, "The previous WireGuard key during a rotation.", "rotation"),
     ADMIN_KEY := _key(
         "admin.key", Policy.SETTING, "The first admin's key. Later admins sign with their identity key.", "admin"),
-    ROOT_KEY := _key("root.key", Policy.SETTING, "The secret root key, until `root forget`.", "root"),
+    ROOT_KEY := _key("root.key", Policy.SETTING, "The root key, until `recovery-code` or `root forget`.", "root"),
     STAGED_KEY := _key("*.key.next", Policy.CACHE, "A new key, until `mesh.json` names it.", DEFAULT_REMEDY),
     ALERTS := StateFile(
         "notify.json", Format.JSON, Policy.SETTING,
@@ -174,7 +174,7 @@ MESH_FILES = (
     ENDPOINTS := StateFile("endpoints", Format.TEXT, Policy.CACHE, "The endpoints that have worked.", in_backup=False),
     BACKED_UP := StateFile("backed-up", Format.MARKER, Policy.CACHE, "The keys are in a backup.",
                            never_follows_links=True, in_backup=False),
-    ROOT_EXPORTED := StateFile("root-exported", Format.MARKER, Policy.CACHE, "The root key was exported.",
+    ROOT_EXPORTED := StateFile("root-exported", Format.MARKER, Policy.CACHE, "The root key or its code was saved.",
                                never_follows_links=True),
     DAMAGED_COPY,
 )

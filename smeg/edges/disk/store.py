@@ -338,8 +338,8 @@ class Store:
         return self._meshes_where(MeshFolder.has_keys_without_copy)
 
     def unbacked_roots(self) -> frozenset[str]:
-        """The meshes with a root key that has been saved nowhere else."""
-        return self._meshes_where(MeshFolder.has_root_without_copy)
+        """The meshes with a root key that was not exported."""
+        return self._meshes_where(MeshFolder.has_unexported_root)
 
     def _meshes_where(self, predicate: Callable[[MeshFolder], bool]) -> frozenset[str]:
         with store_errors(f"read {self._meshes}"):

@@ -156,13 +156,23 @@ def _unconfirmed_rules(view: MeshView) -> Iterator[Problem]:
 
 
 def _keys_without_backup(views: Collection[MeshView], keys: KeysWithoutBackup) -> Iterator[Problem]:
-    sole_admin_of = [view.name for view in views if view.id in keys.meshes and view.admin_count < 2]
-    if sole_admin_of:
-        yield _key_without_backup("admin", sorted(sole_admin_of), "invite or evict members")
-
-    root_of = [view.name for view in views if view.id in keys.roots and view.admin_count > 1]
+    root_of = sorted(view.name for view in views if view.id in keys.roots)
     if root_of:
-        yield _key_without_backup("root", sorted(root_of), "add admins")
+        message = f"{_keys_of('root', root_of)} still on this machine, and would be lost or stolen with it"
+        yield ADMIN_KEY_ONLY_HERE.problem(message, "root", mesh=root_of[0])
+
+    # A saved recovery code also replaces a lost admin key.
+    only_admin_key = keys.meshes - keys.roots
+    sole_admin_of = sorted(view.name for view in views if view.id in only_admin_key and view.admin_count < 2)
+    if sole_admin_of:
+        message = (
+            f"{_keys_of('admin', sole_admin_of)} only on this machine; if that is lost, nobody can invite or evict"
+        )
+        yield ADMIN_KEY_ONLY_HERE.problem(message)
+
+
+def _keys_of(kind: str, meshes: Sequence[str]) -> str:
+    return f"the {kind} keys of {series(meshes)} are" if len(meshes) > 1 else f"the {kind} key of {meshes[0]} is"
 
 
 def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterator[Problem]:
@@ -181,13 +191,6 @@ def _paused_exit(policy: RoutePolicy) -> Iterator[Problem]:
     if policy.paused_until:
         until = f"{utc_time(policy.paused_until):%Y-%m-%d %H:%M:%S} UTC"
         yield EXIT_PAUSED.problem(f"the exit node is paused: internet traffic leaves this host directly until {until}")
-
-
-def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Problem:
-    several = len(meshes) > 1
-    keys = f"the {kind} keys of {series(meshes)} exist" if several else f"the {kind} key of {meshes[0]} exists"
-    message = f"{keys} only on this machine; if {'they are' if several else 'it is'} lost, nobody can {purpose}"
-    return ADMIN_KEY_ONLY_HERE.problem(message)
 
 
 def _older_versions(view: MeshView) -> Iterator[Problem]:
