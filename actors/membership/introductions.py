@@ -7,7 +7,7 @@ sender was unknown and its replica differs. A former member instead gets the doc
 The sender need not be a member, so it is identified by `curve`, its public CURVE key (ZeroMQ's transport key).
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
 
 from actors.membership.repair_sessions import ResponseLimits
@@ -19,7 +19,7 @@ from smeg.crdt.range_digest import EMPTY
 from smeg.crdt.store_changes import StoreChanges
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Record
-from smeg.documents.removes import NodeEviction
+from smeg.documents.removes import AdminChange, NodeEviction
 from smeg.errors import RemoteError
 from smeg.wire.payloads import PayloadKind, chunks, pack
 
@@ -133,6 +133,18 @@ def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.S
         return []
     payload = pack(PayloadKind.DOCUMENTS, store.chain.with_issuers(eviction))
     return [m.SendNonMember(store.mesh, m.Channel.MEMBERSHIP, certified.curve, payload)]
+
+
+def notices_of_undo(store: DocumentStore, changes: StoreChanges, members: Container[NodeKey]) -> list[m.SendNonMember]:
+    """Gossip no longer reaches the `members` whose certificates these changes have voided, so they get them over a
+    still open connection. They then return to an earlier certificate."""
+    accepted = (each for of_key in changes.changed.values() for each in of_key)
+    if not any(isinstance(each, AdminChange) for each in accepted):
+        return []
+    curves = [each.certified.curve for key, each in sorted(store.roster.orphaned.items()) if key in members]
+    admin_keys = [key for key in changes.changed if key in store.replica.admin_documents]
+    payloads = store.repair.documents(admin_keys) if curves else []
+    return [m.SendNonMember(store.mesh, m.Channel.MEMBERSHIP, curve, each) for curve in curves for each in payloads]
 
 
 def proof_of_gc(store: DocumentStore) -> list[bytes]:

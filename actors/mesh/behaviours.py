@@ -19,6 +19,7 @@ from actors.mesh.devices.device_commands import DeviceCommands
 from actors.mesh.devices.device_expiry import DeviceExpiry
 from actors.mesh.devices.own_devices import OwnDevices
 from actors.mesh.devices.served_devices import ServedDevices
+from actors.mesh.devices.undone_devices import UndoneDevices
 from actors.mesh.failure_times import FailureTimes
 from actors.mesh.identity.key_rotation import KeyRotation
 from actors.mesh.identity.membership_alarms import MembershipAlarms
@@ -28,7 +29,7 @@ from actors.mesh.identity.profile_commands import OwnProfile
 from actors.mesh.identity.reflectors import ReflectorChoice
 from actors.mesh.leaving import LeaveCommands
 from actors.mesh.published_codes import PublishedCodes
-from actors.mesh.rejoining import RejoinIfForgotten
+from actors.mesh.rejoining import Rejoining
 from actors.mesh.remote.commands import RemoteCommands
 from smeg.crdt.persisted_state import PersistedState
 from smeg.model.membership.record_settings import MeshSettings
@@ -74,11 +75,12 @@ class Behaviours:
             AccessAlarms(context),
             DeviceEvictionUpgrade(context),
             self.own_devices,
+            UndoneDevices(context, self.own_devices),
             DeviceExpiry(context, self.own_devices),
             served,
             self.remote,
             FailureTimes(context),
-            RejoinIfForgotten(context),
+            Rejoining(context),
             self.contacts,
             self.known_endpoints,
             self.presence,

@@ -31,6 +31,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
 from smeg.model.storage.damage import StateDamage
+from smeg.model.storage.journal import ContactMark, JournalEntry, Past
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.util.replacing import replace
@@ -60,8 +61,14 @@ class Disk(Protocol):
     def save_mesh(self, mesh: StoredMesh) -> None: ...
 
     def replace_documents(
-        self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]
+        self,
+        mesh: str,
+        obsolete_hashes: tuple[bytes, ...],
+        documents: tuple[bytes, ...],
+        journal: JournalEntry | None = None,
     ) -> None: ...
+
+    def read_journal(self, mesh: str, time: int) -> Past: ...
 
     def save_manifest(self, mesh: str, manifest: Manifest) -> None: ...
 
@@ -99,6 +106,8 @@ class _PendingWrite(Struct):
     obsolete_hashes: set[bytes] = field(default_factory=set)
     added: dict[bytes, bytes] = field(default_factory=dict)
     """The documents to add after the obsolete ones are deleted, by hash."""
+    journaled: list[bytes] = field(default_factory=list)
+    marks: list[ContactMark] = field(default_factory=list)
     manifest: Manifest | None = None
 
     def merge(self, learned: m.DocumentsLearned) -> None:
@@ -106,6 +115,9 @@ class _PendingWrite(Struct):
         for digest in learned.obsolete:
             self.added.pop(digest, None)
         self.added.update((document_hash(raw), raw) for raw in learned.documents)
+        self.journaled += learned.journaled
+        if learned.mark is not None:
+            self.marks.append(learned.mark)
 
 
 class StoreActor(Actor[Inbox, Outbox]):
@@ -149,6 +161,8 @@ class StoreActor(Actor[Inbox, Outbox]):
                     self.disk.save_endpoints(mesh_id, endpoints)
             case m.LoadMesh(mesh_id):
                 return self._load(mesh_id, now)
+            case m.ReadJournal():
+                return self._read_journal(message, now)
             case m.ForgetMesh(mesh_id, ended):
                 return [*self._delete_mesh(mesh_id, ended), *self._keys_without_backup()]
             case m.SetStateAside():
@@ -233,8 +247,10 @@ class StoreActor(Actor[Inbox, Outbox]):
         """A caller may ignore the failures: the retry reports them, and gossip brings missing documents again."""
         failures = []
         for mesh, pending in list(self._pending_by_mesh.items()):
+            obsolete = tuple(sorted(pending.obsolete_hashes))
+            journal = JournalEntry(self.runtime.wall(), tuple(pending.journaled), tuple(pending.marks))
             try:
-                self.disk.replace_documents(mesh, tuple(sorted(pending.obsolete_hashes)), tuple(pending.added.values()))
+                self.disk.replace_documents(mesh, obsolete, tuple(pending.added.values()), journal)
                 if pending.manifest is not None:
                     self.disk.save_manifest(mesh, pending.manifest)
             except LocalError as error:
@@ -252,6 +268,16 @@ class StoreActor(Actor[Inbox, Outbox]):
             return [m.MeshLoaded(self.disk.load_mesh(mesh))]
         except LocalError as error:
             return [m.DiskFailed(mesh, error.problem)]
+
+    def _read_journal(self, read: m.ReadJournal, now: float) -> Iterable[Outbox]:
+        failures = self._write_pending(now)
+        # Without the pending documents, an undo would be planned for an outdated state.
+        past: Past | Problem | None = next((each.problem for each in failures if each.mesh == read.mesh), None)
+        try:
+            past = past or self.disk.read_journal(read.mesh, read.time)
+        except LocalError as error:
+            past = error.problem
+        return [*failures, m.JournalRead(read.mesh, past, read.request)]
 
     def _delete_mesh(self, mesh: str, ended: EndedMesh | None) -> Iterable[Outbox]:
         self._pending_by_mesh.pop(mesh, None)

@@ -8,6 +8,7 @@ type Inbox = (
     | m.EndpointsWorked
     | m.ForgetMesh
     | m.LoadMesh
+    | m.ReadJournal
     | m.SaveHoursAlone
     | m.SaveManifest
     | m.SaveMesh
@@ -21,6 +22,7 @@ type Inbox = (
 type Outbox = (
     m.DamageChanged
     | m.DiskFailed
+    | m.JournalRead
     | m.KeysWithoutBackup
     | m.Loaded
     | m.MeshForgotten

@@ -1,11 +1,13 @@
 """Provides the fakes of a simulated daemon: its control actor, disk, uplink prober, underlay, interface and ML-KEM."""
 
+import sqlite3
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import shake_256
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 from typing import NoReturn, Protocol
+from weakref import finalize
 
 from actors.control import mailbox as control
 from actors.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
@@ -21,9 +23,11 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret
 from smeg.documents.signing import document_hash
+from smeg.edges.disk.journal_table import JournalTable
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.problems import NO_TARGET_ANSWERS
 from smeg.model.storage.damage import StateDamage
+from smeg.model.storage.journal import JournalEntry, Past
 from smeg.model.storage.machine import MachineChange
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
@@ -72,6 +76,10 @@ class MemoryDisk:
         self._documents: dict[str, dict[bytes, bytes]] = {}
         self._manifests: dict[str, Manifest] = {}
         self._ended: tuple[EndedMesh, ...] = ()
+        self._journal = sqlite3.connect(":memory:", isolation_level=None, check_same_thread=False)
+        finalize(self, self._journal.close)
+        self.known_from_start: dict[str, Sequence[bytes]] = {}
+        """By mesh: the documents of `World.know`, which all hosts share."""
         self.is_full = False
         self.damage = StateDamage()
         self.machine_change: MachineChange | None = None
@@ -104,13 +112,32 @@ class MemoryDisk:
     def save_documents(self, mesh: str, documents: tuple[bytes, ...]) -> None:
         self.replace_documents(mesh, (), documents)
 
-    def replace_documents(self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]) -> None:
+    def replace_documents(
+        self,
+        mesh: str,
+        obsolete_hashes: tuple[bytes, ...],
+        documents: tuple[bytes, ...],
+        journal: JournalEntry | None = None,
+    ) -> None:
         self._check_not_full()
         if mesh not in self._documents:
             raise LocalError("mesh-unknown", f"no mesh {mesh} on this disk")
-        for key in obsolete_hashes:
-            self._documents[mesh].pop(key, None)
-        self._documents[mesh].update((document_hash(raw), raw) for raw in documents)
+        stored = self._documents[mesh]
+        dropped = {key: stored.pop(key) for key in obsolete_hashes if key in stored}
+        stored.update((document_hash(raw), raw) for raw in documents)
+        if journal is not None:
+            JournalTable(self._journal, mesh).write(journal, dropped, stored.get)
+
+    def read_journal(self, mesh: str, time: int) -> Past:
+        past = JournalTable(self._journal, mesh).read(time, self._documents[mesh])
+        known = self.known_from_start.get(mesh, ())
+        then = None if past.then is None else (*known, *past.then)
+        return replace(past, documents=(*known, *past.documents), then=then)
+
+    def lose_journal(self) -> None:
+        """As on a host that has just been upgraded from 2.0.0."""
+        for mesh in self._documents:
+            JournalTable(self._journal, mesh).clear()
 
     def save_manifest(self, mesh: str, manifest: Manifest) -> None:
         self._manifests[mesh] = manifest
@@ -121,11 +148,13 @@ class MemoryDisk:
     def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> None:
         if ended is not None:
             self._ended += (ended,)
+        JournalTable(self._journal, mesh).clear()
         self._meshes.pop(mesh, None)
         self._documents.pop(mesh, None)
         self._manifests.pop(mesh, None)
 
     def set_aside(self) -> Path:
+        self.lose_journal()
         self._meshes = {}
         self._documents = {}
         self._manifests = {}
@@ -168,10 +197,14 @@ class MemoryDisk:
         clone._meshes = dict(self._meshes)
         clone._manifests = dict(self._manifests)
         clone._documents = {mesh: dict(documents) for mesh, documents in self._documents.items()}
+        clone.known_from_start = dict(self.known_from_start)
+        self._journal.backup(clone._journal)
         return clone
 
     def corrupt(self) -> None:
         """Lose the database, as if it were corrupt. Keys and meshes survive, because they are in other files."""
+        self.lose_journal()
+        self.known_from_start = {}
         for mesh, documents in self._documents.items():
             documents.clear()
             self._manifests[mesh] = replace(self._manifests.get(mesh, Manifest()), was_damaged=True)

@@ -65,4 +65,5 @@ def populate(
     contacts = tuple(Contact(host.station.curve, (Endpoint(host.address, GOSSIP_PORT),)) for host in peers[:CONTACTS])
     for host in hosts:
         host.disk.save_mesh(replace(stored[host], contacts=contacts))
+        host.disk.known_from_start[founded.id] = documents
     return founded.id

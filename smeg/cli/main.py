@@ -72,6 +72,7 @@ COMMANDS = {
         CommandEntry(
             "recovery-code", "access.code_handover", "Show the recovery code of MESH once, and delete it here."
         ),
+        CommandEntry("recover", "access.recover", "Replace the lost or stolen admin NODE, with the recovery code."),
         CommandEntry("root", "access.root_key", "Move the root key, which appoints admins, to a safe place."),
     ),
     "Meshes": (

@@ -111,7 +111,9 @@ class RemovedAdmin(Changed, Delivered):
     kept_out: list[KeptOut]
     """With `undo`: the machines whose access has expired now."""
     warnings: list[ProblemRow]
-    """With `undo`: the access that this has brought back."""
+    """With `undo`: the access that this has brought back, and what it could not restore."""
+    by_journal: NotRequired[bool]
+    """With `undo`: false if this node's journal lacks that time, so that the former admin's own dates have decided."""
 
 
 ADMIN_REMOVE = Command(

@@ -8,6 +8,8 @@ ADMIN_CERTIFICATE_LIFETIME = 10 * 365 * _DAY_SECONDS
 """Seconds for which a mesh's first admin certificate is valid, and so the longest lifetime of a membership."""
 MAX_OVERLAP = 30 * _DAY_SECONDS
 """Seconds for which the old WireGuard key may stay valid after a key rotation."""
+JOURNAL_SECONDS = 30 * _DAY_SECONDS
+"""For how long the changes of an admin can be undone."""
 LONGEST_PAUSE = _DAY_SECONDS
 """Seconds for which `exit off --for` can let traffic bypass the exit node."""
 SHORTEST_ALERT_DELAY = 10

@@ -8,15 +8,31 @@ All admin documents have the wire format of an eviction (`Kind.REMOVE`), mostly 
 *subject*, and stores one document about it for each admin.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from itertools import batched
 
+from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.documents import remove_keys
-from smeg.documents.certificates import ALL_PREFIXES, MAX_TIME, AdminCertificate, Grant, Role, new_admin
+from smeg.documents.certificates import (
+    ALL_PREFIXES,
+    MAX_END,
+    MAX_TIME,
+    AdminCertificate,
+    Grant,
+    Role,
+    new_admin,
+    read_certificate,
+)
+from smeg.documents.keyed_hashes import KeyedHashes
 from smeg.documents.keys import NodeKey, Secret, node_key
-from smeg.documents.records import MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES, Record
-from smeg.documents.removes import Action, NodeEviction, key_prefixes, period_ending_at
-from smeg.documents.signing import Document, Kind, encode, seal
+from smeg.documents.records import MAX_PARTS, PREFIX_BYTES, Record
+from smeg.documents.removes import Action, NodeEviction, Undoing, key_prefixes, period_ending_at
+from smeg.documents.signing import Document, Kind, encode, parse, seal
 from smeg.documents.token_summary import TokenSummary, token_fields
+
+RETAINED_PER_PART = 2900
+"""This many prefixes fit into a document together with their keyed hashes."""
+MAX_RETAINED = MAX_PARTS * RETAINED_PER_PART
 
 
 def seal_leave(mesh: str, node: NodeKey, serial: int, counter: int, seed: Secret, at: int = 0) -> Document:
@@ -61,13 +77,14 @@ def seal_admin_change(
     appoints: bool = False,
     part: int = 0,
     parts: int = 1,
+    further_fields: Mapping[str, object] = {},
 ) -> Document:
     """Remove an admin, by revoking its certificate `about` and all earlier ones. With `appoints`, appoint it instead.
 
     `still_valid` has the hash prefixes of the admin's documents that stay valid. A long list is split into `parts`.
     """
     signer = node_key(seed)
-    fields = {"admin": encode(about.document.raw), "appoints": appoints, "at": serial}
+    fields = {"admin": encode(about.document.raw), "appoints": appoints, "at": serial, **further_fields}
     is_split = parts > 1
     if is_split:
         fields |= {"part": part, "parts": parts}
@@ -77,17 +94,46 @@ def seal_admin_change(
 
 
 def seal_admin_removal(
-    mesh: str, about: AdminCertificate, by: Document, seed: Secret, serial: int, still_valid: Iterable[bytes]
+    mesh: str,
+    about: AdminCertificate,
+    by: Document,
+    seed: Secret,
+    at: int,
+    retained: Iterable[bytes],
+    hash_key: bytes,
+    undoing: Undoing | None = None,
 ) -> list[Document]:
-    """Remove an admin, in as many documents as `still_valid` needs. The caller keeps that within `MAX_PARTS`."""
-    hashes = sorted(still_valid)
-    chunks = [hashes[start : start + MAX_LIST_ENTRIES] for start in range(0, len(hashes), MAX_LIST_ENTRIES)]
-    if not chunks:
-        chunks = [[]]  # The removal needs a document even if nothing stays valid.
-    return [
-        seal_admin_change(mesh, about, by, seed, serial, still_valid=chunk, part=part, parts=len(chunks))
-        for part, chunk in enumerate(chunks)
-    ]
+    """Remove an admin. `retained` has the hashes of at most `MAX_RETAINED` of its documents, which stay valid. Of a
+    change that survives only as another admin's copy, the prefix suffices. `hash_key` is random (`keyed_hashes.py`)."""
+    fields: dict[str, object] = {"at": at}
+    serial = at
+    if undoing is not None:
+        fields["undone"] = undoing.since
+        if undoing.is_recovery:
+            fields["recovery"] = True
+            serial = recovery_serial(undoing.since)
+
+    # The removal needs a document even if nothing stays valid.
+    chunks = list(batched(sorted(retained), RETAINED_PER_PART, strict=False)) or [()]
+    documents = []
+    for part, hashes in enumerate(chunks):
+        bound = {**fields, "bound": encode(KeyedHashes.of(hash_key, hashes).pack())}
+        prefixes = (each[:PREFIX_BYTES] for each in hashes)
+        documents.append(seal_admin_change(mesh, about, by, seed, serial, prefixes, False, part, len(chunks), bound))
+    return documents
+
+
+def seal_appointment(mesh: str, root: Secret, key: NodeKey, serial: int, wall: int, renews: bool = False) -> Document:
+    """Certify an admin, and publish that. `serial` says since when it is one, so a renewal keeps it."""
+    grant = Grant(Role.PEER, ALL_PREFIXES, exit=True, expires=wall + ADMIN_CERTIFICATE_LIFETIME)
+    certificate = read_certificate(*parse(new_admin(root, key, serial, grant).raw))
+    assert isinstance(certificate, AdminCertificate)
+    return seal_admin_change(mesh, certificate, root_certificate(root), root, wall if renews else 0, appoints=True)
+
+
+def recovery_serial(since: int) -> int:
+    """A recovery's documents replace those of any ordinary command, and those of a recovery with a later time."""
+    return MAX_END - since
 
 
 def seal_confirmation(
@@ -130,11 +176,13 @@ def seal_invite_revocation(
     staying: Iterable[NodeKey] | None,
     at: int,
     token: TokenSummary | None = None,
+    serial: int | None = None,
 ) -> Document:
     """Revoke the invitation with this hash. Of the nodes that have joined with it, only `staying` stay, or all
     if that is None."""
     subject = remove_keys.invite_revocation_subject(invite)
-    fields = per_admin_fields(subject, by, seed, serial=at, at=at, listed=key_prefixes(staying or ()), invite=invite)
+    listed = key_prefixes(staying or ())
+    fields = per_admin_fields(subject, by, seed, serial=serial or at, at=at, listed=listed, invite=invite)
     fields |= invite_fields(invite, closed=staying is not None)
     return seal(Kind.REMOVE, mesh, fields | token_fields(token), seed)
 

@@ -29,12 +29,14 @@ from msgspec import Struct
 
 from smeg.documents import remove_keys
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME, InviteCertificate
+from smeg.documents.keyed_hashes import KeyedHashes
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_COUNTER, MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES, CertifiedNode
-from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, lower_hash_wins
+from smeg.documents.signing import MAX_DOCUMENT, MAX_REMOVE, Document, Fields, lower_hash_wins, parse
 from smeg.documents.token_summary import PERIOD_SECONDS, TokenSummary, read_token_summary
 from smeg.documents.version_vectors import CausalContext, read_causal_context
 from smeg.errors import RemoteError
+from smeg.util.replacing import replace
 
 MAX_SETTING_NAME_LENGTH = 120
 MAX_EVICTION_REASON = 4096
@@ -178,6 +180,16 @@ class SettingPart(AdminDocument, frozen=True, kw_only=True):
         return original.at if original is not None else self.at
 
 
+class Undoing(Struct, frozen=True):
+    """Says that the removal of an admin also undoes its changes."""
+
+    admin: NodeKey
+    since: int
+    """In seconds since 1970."""
+    is_recovery: bool = False
+    """Whether the root key has signed it, for `smeg-cli recover`."""
+
+
 class AdminChange(AdminDocument, frozen=True, kw_only=True):
     admin: bytes
     """The signed certificate of the admin that it is about."""
@@ -189,6 +201,18 @@ class AdminChange(AdminDocument, frozen=True, kw_only=True):
     """The number of this document, starting at 0."""
     parts: int
     """The number of documents of the admin change. They are valid only together."""
+    keyed_hashes: KeyedHashes | None = None
+    """Of the documents in `still_valid`. None if signed by 2.0.0 or earlier."""
+    undoing: Undoing | None = None
+
+    def retains(self, document: bytes) -> bool:
+        """Whether the removed admin's document with this hash stays valid."""
+        is_listed = document[:PREFIX_BYTES] in self.still_valid
+        return is_listed and (self.keyed_hashes is None or document in self.keyed_hashes)
+
+    @property
+    def is_recovery(self) -> bool:
+        return self.undoing is not None and self.undoing.is_recovery
 
 
 class Confirmation(AdminDocument, frozen=True, kw_only=True):
@@ -292,12 +316,33 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     if admin:
         # Removed admins can sign admin changes, too. So these evict nobody, whatever their other fields say.
         common["subject"] = eviction.node
-        return AdminChange(**common, admin=admin, appoints=appoints, still_valid=listed, part=part, parts=parts)
+        change = AdminChange(**common, admin=admin, appoints=appoints, still_valid=listed, part=part, parts=parts)
+        return change if appoints else _with_optional_fields(change, fields)
     if confirms:
         return Confirmation(**common, members=listed, part=confirms)
     if isinstance(eviction, PermanentEviction):
         return _typed_by_subject(eviction, fields, part, parts)
     return eviction
+
+
+def _with_optional_fields(removal: AdminChange, fields: Fields) -> AdminChange:
+    """2.0.0 ignores these fields. Members must agree on what they store, so malformed ones are ignored here, too."""
+    try:
+        bound = fields.blob("bound", MAX_REMOVE)
+        since = fields.integer("undone", 0, MAX_TIME, default=0)
+        undoing = _read_undoing(removal, since, fields.flag("recovery")) if since else None
+    except RemoteError:
+        return removal
+    return replace(removal, keyed_hashes=KeyedHashes.unpack(bound) if bound else None, undoing=undoing)
+
+
+def _read_undoing(removal: AdminChange, since: int, claims_recovery: bool) -> Undoing:
+    """The storage key shows the signer: the document store checks that the two match."""
+    _, certificate = parse(removal.admin)
+    admin = certificate.signer("key")
+    part = removal.part if removal.parts > 1 else None
+    is_by_root = removal.node == remove_keys.admin_change_key(admin, certificate.signer("root"), False, part)
+    return Undoing(admin, since, is_recovery=claims_recovery and is_by_root)
 
 
 def _typed_by_subject(eviction: PermanentEviction, fields: Fields, part: int, parts: int) -> AdminDocument:

@@ -5,6 +5,8 @@ share one large cache, so each document is parsed and verified once.
 """
 
 from collections import OrderedDict
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 
 from smeg.documents.annexes import Annex, read_annex
 from smeg.documents.certificates import Certificate, read_certificate
@@ -41,6 +43,12 @@ class Verifier:
                 _, oldest = self._parsed.popitem(last=False)
                 self._cached_bytes -= _size_of(oldest)
         return statement
+
+    def read_all(self, documents: Iterable[bytes]) -> Iterator[Statement]:
+        """Parse stored documents. One that this release cannot read is left out, as the document store does."""
+        for raw in documents:
+            with suppress(RemoteError):
+                yield self.read(raw)
 
     def is_signed_by(self, statement: Statement, key: bytes) -> bool:
         document = statement.document

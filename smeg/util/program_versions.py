@@ -6,9 +6,9 @@ from functools import lru_cache
 from smeg import __version__
 
 
-def is_older_version(version: str) -> bool:
+def is_older_version(version: str, than: str = __version__) -> bool:
     """An empty version is unknown, and so not older."""
-    return bool(version) and _parse(version) < _parse(__version__)
+    return bool(version) and _parse(version) < _parse(than)
 
 
 @lru_cache(maxsize=64)

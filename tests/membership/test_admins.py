@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from smeg.crdt.replica import Replica
 from smeg.crdt.roster import Roster, Verdict
 from smeg.documents.admin_documents import (
+    RETAINED_PER_PART,
     admin_fields,
     invite_fields,
     root_certificate,
@@ -19,7 +20,6 @@ from smeg.documents.admin_documents import (
 )
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import node_key
-from smeg.documents.records import MAX_LIST_ENTRIES
 from smeg.documents.remove_keys import admin_change_key
 from smeg.documents.signing import Kind, encode, seal
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeStore, remove_of
@@ -234,9 +234,9 @@ def test_replicas_agree_on_admins_and_members_whatever_the_order(order: list[int
 @given(order=st.permutations(range(3)))
 def test_of_an_admin_that_signed_very_much_all_stays_that_should(order: list[int]) -> None:
     stays = SECOND.joined("one of thousands", earlier := SECOND.invite("among thousands"), FOUNDER)
-    others = [at.to_bytes(8, "big") for at in range(2 * MAX_LIST_ENTRIES + 1)]
+    others = [at.to_bytes(8, "big") for at in range(2 * RETAINED_PER_PART + 1)]
     documents = seal_admin_removal(
-        MESH.id, certificate(SECOND), ROOT, MESH.root, WALL, [earlier.document.hash[:8], *others]
+        MESH.id, certificate(SECOND), ROOT, MESH.root, WALL, [earlier.document.hash, *others], bytes(16)
     )
     assert len(documents) == 3
     store = NodeStore(MESH.id)

@@ -1,12 +1,10 @@
 """Handles `admin remove`, and signs the removal of an admin that is evicted."""
 
-from math import inf
 from typing import NamedTuple
 
 from actors.mesh.admin.admins import admin_row
 from actors.mesh.admin.evicting_devices import preserve_evictions
 from actors.mesh.admin.implied_cancellations import issued_under, sign_cancellations
-from actors.mesh.admin.retained_documents import MAX_RETAINED, documents_in_use, uncertified_members
 from actors.mesh.admin.undo_guard import UndoGuard
 from actors.mesh.authority import Authority
 from actors.mesh.changes import Change
@@ -16,11 +14,16 @@ from actors.mesh.directory import MemberDirectory
 from actors.mesh.lookup import as_known_node, find_node
 from smeg.commands import admins as commands
 from smeg.commands.values import problem_row
-from smeg.documents.admin_documents import seal_admin_removal
+from smeg.crdt.known_tokens import KnownToken
+from smeg.crdt.undo.forecast import Forecast, node_of_admin
+from smeg.crdt.undo.retained_documents import current_certificates, documents_in_use
+from smeg.crdt.undo.timeline import Timeline
+from smeg.documents import keyed_hashes
+from smeg.documents.admin_documents import MAX_RETAINED, seal_admin_removal
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey, Secret
-from smeg.documents.records import PREFIX_BYTES, Member
-from smeg.documents.removes import AdminChange, read_remove
+from smeg.documents.records import Member
+from smeg.documents.removes import Undoing
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError
 from smeg.model.membership.delivery import Delivery
@@ -37,7 +40,8 @@ def remove_admin(context: MeshContext, arguments: commands.RemoveAdminRequest) -
         raise LocalError("last-admin", f"{text} is the only admin", hint)
 
     row = admin_row(directory, admin)
-    removal, guard = _sign_removal(context, admin, undo=arguments.get("undo") or 0)
+    guard = UndoGuard(context, _forecast(context, admin)) if arguments.get("undo") else None
+    removal = _sign_removal(context, admin) if guard is None else _sign_undo(context, guard)
 
     response = commands.RemovedAdmin(
         removed=row["name"],
@@ -52,6 +56,7 @@ def remove_admin(context: MeshContext, arguments: commands.RemoveAdminRequest) -
     if guard is not None:
         response["kept_out"] = guard.kept_out
         response["warnings"] = list(map(problem_row, guard.warnings))
+        response["by_journal"] = guard.forecast.then is not None
     if removal.left_out:
         response["left_out"] = removal.left_out
     holder = directory.member_of(admin)
@@ -59,30 +64,23 @@ def remove_admin(context: MeshContext, arguments: commands.RemoveAdminRequest) -
     return Change(documents=removal.documents, response=response, delivery=delivery)
 
 
-def removed_by_undo(context: MeshContext, admin: str, undo: int) -> list[Member]:
+def removed_by_undo(context: MeshContext, admin: str) -> list[Member]:
     """The members that `remove_admin` would remove. Raises `LocalError`."""
-    directory = context.directory
-    certificates = directory.certificates_of(_find_admin(directory, admin))
-    in_use = documents_in_use(directory, certificates, context.wall() - undo)
-    return uncertified_members(directory, certificates, frozenset(in_use[:MAX_RETAINED]))
+    return _forecast(context, _find_admin(context.directory, admin)).removed_members()
 
 
-def admin_removals(context: MeshContext, member: Member) -> list[SignedRemoval]:
-    """Sign the removal of the admin role of a member that is being evicted. Empty if the member is no admin, or if
-    its admin key is the one that signs here."""
-    return role_removals(context, member.key)
+def _forecast(context: MeshContext, admin: AdminCertificate) -> Forecast:
+    timeline = Timeline(context.mesh, context.directory.own, context.past, context.wall())
+    is_reliable = not timeline.may_lack_changes(node_of_admin(timeline.now, admin))
+    return Forecast(timeline, admin, timeline.then if is_reliable else None, is_recovery=False)
 
 
 def role_removals(context: MeshContext, node: NodeKey) -> list[SignedRemoval]:
-    """Like `admin_removals`, for a node of which only the key may be known."""
+    """Sign the removal of the admin role of a node that is being evicted. Empty if the node is no admin, or if its
+    admin key is the one that signs here."""
     signer, _ = _signer(context.authority)
     newest = {each.key: each for each in context.inventory.admin_roles.get(node, ())}
-    removals: list[SignedRemoval] = []
-    for admin in newest.values():
-        if admin.key != signer.key:
-            removal, _ = _sign_removal(context, admin, undo=0)
-            removals.append(removal)
-    return removals
+    return [_sign_removal(context, admin) for admin in newest.values() if admin.key != signer.key]
 
 
 def _find_admin(directory: MemberDirectory, text: str) -> AdminCertificate:
@@ -110,50 +108,61 @@ class SignedRemoval(NamedTuple):
     """The ids of the admin's tokens that would otherwise work, as far as this node knows them."""
 
 
-def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> tuple[SignedRemoval, UndoGuard | None]:
-    """The admin's documents stay valid, except those of the last `undo` seconds. With 0, their dates do not matter,
-    and there is no guard. The *safeguards* are new documents that keep the removal from widening anybody's access."""
-    signer, secret = _signer(context.authority)
-    directory = context.directory
-    wall = context.wall()
-    certificates = directory.certificates_of(admin)
-    safeguards = preserve_evictions(context)
+def _sign_removal(context: MeshContext, admin: AdminCertificate) -> SignedRemoval:
+    """All that the admin has signed stays valid, except its unused tokens."""
+    inventory = context.inventory
+    certificates = context.directory.certificates_of(admin)
+    in_use = documents_in_use(inventory, context.directory.own, certificates, current_certificates(inventory))
+    cancelled = issued_under(certificates, _valid_tokens(context))
+    return _seal(context, admin, in_use, _cancel_retained(context, cancelled, in_use), cancelled)
 
-    signed_until = wall - undo if undo else inf
-    in_use = documents_in_use(directory, certificates, signed_until)
-    retained = frozenset(in_use[:MAX_RETAINED])
-    _refuse_self_removal(directory, certificates, retained)
 
-    tokens = {key: token for key, token in context.inventory.tokens.items() if token.state(wall) == "valid"}
-    guard = None
-    if undo:
-        preview = map(read_remove, seal_admin_removal(context.mesh, admin, signer.document, secret, wall, retained))
-        removal = (each for each in preview if isinstance(each, AdminChange))
-        guard = UndoGuard(context, certificates, retained, removal, since=wall - undo)
-        safeguards += tuple(guard.documents)
-        tokens |= {token.hash: token for token in guard.reopened_tokens}
+def _sign_undo(context: MeshContext, guard: UndoGuard) -> SignedRemoval:
+    forecast = guard.forecast
+    if not forecast.has_access(context.directory.own):
+        hint = "give a shorter time with --undo, and remove the other nodes with `smeg-cli evict`"
+        raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
 
-    # An invitation with users is retained for their sake. The others become void with the admin.
-    cancelled = issued_under(certificates, tokens.values())
-    safeguards += sign_cancellations(context, [token for token in cancelled if token.hash[:PREFIX_BYTES] in retained])
+    cancelled = issued_under(forecast.certificates, [*_valid_tokens(context), *guard.reopened_tokens])
+    if forecast.then is None:
+        revocations = _cancel_retained(context, cancelled, forecast.in_use)
+    else:
+        signer, secret = _signer(context.authority)
+        revocations = tuple(forecast.sign_token_revocations(signer.document, secret))
+    safeguards = (*guard.documents, *revocations)
+    removal = _seal(context, forecast.admin, forecast.in_use, safeguards, cancelled, forecast.undoing)
+    return removal._replace(documents=tuple(dict.fromkeys((*removal.documents, *forecast.restored_documents()))))
 
+
+def _valid_tokens(context: MeshContext) -> list[KnownToken]:
+    return [token for token in context.inventory.tokens.values() if token.state(context.wall()) == "valid"]
+
+
+def _cancel_retained(context: MeshContext, tokens: list[KnownToken], in_use: list[bytes]) -> tuple[bytes, ...]:
+    """An invitation with users is retained for their sake. The others become void with the admin."""
+    retained = set(in_use[:MAX_RETAINED])
+    return sign_cancellations(context, [token for token in tokens if token.hash in retained])
+
+
+def _seal(
+    context: MeshContext,
+    admin: AdminCertificate,
+    in_use: list[bytes],
+    safeguards: tuple[bytes, ...],
+    cancelled: list[KnownToken],
+    undoing: Undoing | None = None,
+) -> SignedRemoval:
+    """The `safeguards` are new documents that keep the removal from widening anybody's access."""
+    safeguards = (*preserve_evictions(context), *safeguards)
     own_admin, _ = context.authority.admin()
     if own_admin.key == admin.key:  # The removed admin has signed the safeguards, so they must be retained, too.
-        in_use += sorted({document_hash(raw)[:PREFIX_BYTES] for raw in safeguards})
-        retained = frozenset(in_use[:MAX_RETAINED])
+        in_use = [*in_use, *sorted(set(map(document_hash, safeguards)))]
+    retained = in_use[:MAX_RETAINED]
 
-    changes = seal_admin_removal(context.mesh, admin, signer.document, secret, wall, retained)
-    documents = tuple(dict.fromkeys((*safeguards, signer.document.raw, *(change.raw for change in changes))))
-    token_ids = sorted(token.id for token in cancelled)
-    return SignedRemoval(documents, left_out=len(in_use) - len(retained), cancelled_tokens=token_ids), guard
-
-
-def _refuse_self_removal(directory: MemberDirectory, revoked: frozenset[bytes], retained: frozenset[bytes]) -> None:
-    """Raise `LocalError` if this node's certificate chain depends on a document that the removal invalidates."""
-    own = directory.all_members().get(directory.own)
-    if own is None:
-        return
-    for certified in own.certified.with_ancestors():
-        if certified.admin in revoked and certified.admin_signed_hash[:PREFIX_BYTES] not in retained:
-            hint = "give a shorter time with --undo, and remove the other nodes with `smeg-cli evict`"
-            raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
+    signer, secret = _signer(context.authority)
+    hash_key = context.entropy(keyed_hashes.KEY_BYTES)
+    parts = seal_admin_removal(
+        context.mesh, admin, signer.document, secret, context.wall(), retained, hash_key, undoing
+    )
+    documents = tuple(dict.fromkeys((*safeguards, signer.document.raw, *(part.raw for part in parts))))
+    return SignedRemoval(documents, len(in_use) - len(retained), sorted({token.id for token in cancelled}))

@@ -184,12 +184,14 @@ def _sign_eviction(context: MeshContext, inventory: Inventory, effects: Eviction
     invite = target.certified.joined_with
     # A backup may have taken the node back to an earlier membership.
     serial = max(each.serial for each in (target.certified, *inventory.memberships(target.key)))
-    exempt = key_prefixes(effects.exempt_keys)
+    listed = effects.exempt_keys | effects.other_invite_users
+    admitted, same_invite = _evicted_dependants(inventory, target, room=MAX_LIST_ENTRIES - len(listed))
+    exempt = key_prefixes(effects.exempt_keys | admitted)
     sealed = seal_evict(mesh, target.key, serial, by, secret, staying=exempt, reason=reason, invite=invite, at=wall)
 
     # Closing the node's invitation requires a list of all its users. If they are too many, it stays open, and peers
     # only refuse to admit more nodes with it.
-    with_invite_users = key_prefixes(effects.exempt_keys | effects.other_invite_users)
+    with_invite_users = key_prefixes(listed | admitted | same_invite)
     closes_invite = len(with_invite_users) <= MAX_LIST_ENTRIES
     permanent_exempt = with_invite_users if closes_invite else exempt
     eviction = read_as_eviction(sealed)
@@ -200,6 +202,19 @@ def _sign_eviction(context: MeshContext, inventory: Inventory, effects: Eviction
     if earlier is not None:
         signed.append(seal_permanent_eviction(mesh, earlier, by, secret, earlier.staying, earlier.closed, at=wall))
     return [each.raw for each in signed]
+
+
+def _evicted_dependants(inventory: Inventory, target: Member, room: int) -> tuple[set[NodeKey], set[NodeKey]]:
+    """The evicted nodes that the target has admitted, and those that share its invitation. Their own evictions keep
+    them out, and if those are undone, this one must not. The newest come first, as far as the list has `room`."""
+    evictions = sorted(inventory.facts.settings.documents_of(NodeEviction), key=lambda each: -each.at)
+    evicted = {each.subject: None for each in evictions if not inventory.memberships(each.subject)}
+    credentials = [each for each in inventory.authority.credentials.values() if each.node in evicted]
+    admitted = {each.node for each in credentials if _is_exempt(each, target)}
+    same_invite = {each.node for each in credentials if _is_other_invite_user(each, target)}
+    dependants = admitted | same_invite
+    chosen = [node for node in evicted if node in dependants][: max(0, room)]
+    return admitted.intersection(chosen), same_invite.intersection(chosen)
 
 
 def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEviction | None:

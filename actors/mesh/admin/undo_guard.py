@@ -1,26 +1,25 @@
 """Keeps `admin remove --undo` from widening access in silence.
 
-Replicas keep only an admin's last two versions of a setting. After two undone changes, the value from before them is
-therefore *lost*, and an older one would apply. A machine whose tags or restriction are lost is kept out by an expiry.
-So is a device that the admin has given its key or enabled, because that is in its peer's list, which no removal
-changes. All other access that the undo brings back gets a warning.
+Replicas keep only an admin's last two versions of a setting. Where the journal does not reach, the value from before
+two undone changes is therefore *lost*, and an older one would apply. A machine whose tags or restriction are lost is
+kept out by an expiry. So is a device that the admin has given its key or enabled, because that is in its peer's list.
+All other access that the undo brings back gets a warning.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Container, Iterable, Mapping
+from collections.abc import Container
 
 from actors.mesh.admin.implied_cancellations import issued_under
-from actors.mesh.admin.retained_documents import uncertified_members
 from actors.mesh.context import MeshContext
 from actors.mesh.devices.lost_devices import device_losses
 from smeg.commands.admins import DeviceAction, KeptOut
 from smeg.crdt.inventory import DeviceEntry, Entry, NodeEntry
 from smeg.crdt.known_tokens import KnownToken
-from smeg.documents.addresses import node_id, overlay_address
-from smeg.documents.certificates import AdminCertificate, InviteCertificate
+from smeg.crdt.undo.forecast import Forecast
+from smeg.documents.addresses import node_id
+from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import PREFIX_BYTES, Member
-from smeg.documents.removes import AdminChange, NodeEviction
+from smeg.documents.records import Member
 from smeg.documents.restrictions import NO_ACCESS, Restriction, write_restriction
 from smeg.documents.version_vectors import has_seen
 from smeg.errors import Problem
@@ -28,76 +27,48 @@ from smeg.model.devices.details import AdminAction
 from smeg.model.membership.access_state import State
 from smeg.model.settings import reaches, restrictions, tags
 from smeg.model.settings.owners import GUEST, ordinary_tags, owner_of
+from smeg.model.settings.setting_kinds import Importance, kind_of_setting, subject_of_setting
 from smeg.model.settings.setting_versions import vector_of
 from smeg.util.notation import first_few
 from smeg.util.replacing import replace
 
 
 class UndoGuard:
-    """Compares the inventory before and after a `removal`, which voids what the admin `certificates` have signed,
-    except for the hash prefixes in `retained`. It undoes the changes `since` that time. The results are in the public
-    attributes."""
+    """Compares the inventory with that of the `forecast`. The results are in the public attributes."""
 
-    def __init__(
-        self,
-        context: MeshContext,
-        certificates: Collection[bytes],
-        retained: Collection[bytes],
-        removal: Iterable[AdminChange],
-        since: int,
-    ) -> None:
+    def __init__(self, context: MeshContext, forecast: Forecast) -> None:
+        self.forecast = forecast
         self.documents: list[bytes] = []
         self.kept_out: list[KeptOut] = []
         self.warnings: list[Problem] = []
         self.reopened_tokens: list[KnownToken] = []
         """The admin's own tokens whose cancellation is undone. The removal has to cancel them again."""
         self._context = context
-        self._certificates = certificates
-        self._retained = retained
+        self._certificates = forecast.certificates
         self._mesh = context.directory.mesh_name
         self._before = context.inventory
         self._old = self._before.facts.settings
+        self._after = forecast.inventory
+        self._new = replace(self._after.facts.settings, clock=self._old.clock)
+        self._checked: set[str] = set()
+        """The settings whose loss has been looked for."""
 
-        valid = {key: each for key, each in self._old.documents.items() if self._stays(each.by, each.hash)}
-        self._new = replace(self._old, documents=valid | {each.node: each for each in removal})
-
-        facts = self._before.facts
-        removed = [(each.key, each.serial) for each in context.directory.admins if each.document.hash in certificates]
-        self._admin_ids = {node_id(key) for key, _ in removed}
-        self._since = since
-        facts = replace(facts, settings=self._new, removed_admins=(*facts.removed_admins, *removed))
-        members = replace(self._before.members, departed=self._with_undone_evictions(self._before.members.departed))
-        self._after = replace(self._before, facts=facts, members=members)
-
-        uncertified = uncertified_members(context.directory, certificates, retained)
+        removed = forecast.removed_members()
         self._check_machines()
-        self._check_unrecorded_devices({member.key for member in uncertified})
+        self._check_unrecorded_devices({member.key for member in removed})
         self._check_admins()
         self._check_tokens()
         self._check_rules()
         self._check_reaches()
-        self._report_removed(uncertified)
-
-    def _stays(self, admin: bytes, document: bytes) -> bool:
-        """Whether the document with this hash, signed under the certificate `admin`, stays valid after the removal."""
-        return admin not in self._certificates or document[:PREFIX_BYTES] in self._retained
-
-    def _with_undone_evictions(self, departed: Mapping[NodeKey, Member]) -> dict[NodeKey, Member]:
-        """The roster drops an evicted node for good when a later eviction closes its token. The undo reopens that."""
-        authority = self._before.authority
-        found = dict(departed)
-        for eviction in self._old.documents_of(NodeEviction):
-            node = eviction.subject
-            if node in found or node in self._before.nodes or self._stays(eviction.by, eviction.hash):
-                continue
-            record = authority.records.get(node)
-            if record is not None and (certified := authority.credentials.get(record.credential)):
-                address = overlay_address(self._context.mesh, certified.wireguard, record.collision)
-                found[node] = Member(node, record, certified, address)
-        return found
+        self._check_other_settings()
+        self.warnings += forecast.inherited_changes()
+        self._report_removed(removed)
 
     def _is_lost(self, setting: str) -> bool:
         """Whether an undone change has replaced one that is neither stored, nor superseded by a valid one."""
+        self._checked.add(setting)
+        if self.forecast.then is not None:
+            return False
         stored = self._old.merged_state(setting).changes
         valid = vector_of(self._new.merged_state(setting).versions)
         for each in stored.values():
@@ -108,12 +79,13 @@ class UndoGuard:
         return False
 
     def _check_machines(self) -> None:
-        known = {entry.id for entry in self._before.machines}
+        known = {entry.id: entry.state for entry in self._before.machines}
         for entry in sorted(self._after.machines, key=lambda each: each.label):
-            if not self._keeps_certificates(entry):
+            if isinstance(entry, NodeEntry) and not self.forecast.has_access(entry.member.key):
                 continue
-            if entry.id not in known and self._was_evicted(entry):
-                self._warn(f"the eviction of {entry.label} is undone", f"evict {self._mesh} {entry.id}")
+            if self._returns(entry, known.get(entry.id)):
+                removal = "eviction" if self._was_evicted(entry) else "removal"
+                self._warn(f"the {removal} of {entry.label} is undone", f"evict {self._mesh} {entry.id}")
             if entry.state is State.REMOVED:
                 continue
 
@@ -124,14 +96,12 @@ class UndoGuard:
                 message = f"{entry.label} gets back {' and '.join(gains)}"
                 self.warnings.append(Problem("access-restored", message, "if that is wrong, use `revoke` or `grant`"))
 
-    def _keeps_certificates(self, entry: Entry) -> bool:
-        """Whether the whole certificate chain of a node stays valid. A device has none."""
-        if not isinstance(entry, NodeEntry):
-            return True
-        return all(self._stays(each.admin, each.admin_signed_hash) for each in entry.member.certified.with_ancestors())
+    def _returns(self, entry: Entry, before: State | None) -> bool:
+        if entry.state is State.REMOVED:  # The old key of a renewed device only regains its tags.
+            return before is None and self._was_evicted(entry)
+        return before in (None, State.REMOVED)
 
     def _was_evicted(self, entry: Entry) -> bool:
-        """For a machine that the undo adds to the inventory. The old key of a renewed device only regains its tags."""
         return isinstance(entry, NodeEntry) or entry.device.wireguard in self._before.facts.evicted_devices
 
     def _undone_action(self, entry: Entry) -> DeviceAction | None:
@@ -157,7 +127,8 @@ class UndoGuard:
         return bool(loses_owner or loses_expiry)
 
     def _is_undone(self, action: AdminAction | None) -> bool:
-        return action is not None and action.admin in self._admin_ids and action.at >= self._since
+        undoing = self.forecast.undoing
+        return action is not None and action.admin == node_id(undoing.admin) and action.at >= undoing.since
 
     def _gains(self, entry: Entry) -> list[str]:
         """What the undo adds to a machine's access, in words."""
@@ -228,7 +199,7 @@ class UndoGuard:
 
     def _report_removed(self, members: list[Member]) -> None:
         if names := first_few(member.record.name for member in members):
-            message = f"these members are removed, because they joined in that time, and it has certified them: {names}"
+            message = f"these members are removed, because it has invited or certified them in that time: {names}"
             self.warnings.append(Problem("members-removed", message, "invite those that you trust again"))
         self.warnings += device_losses(self._before, members)
 
@@ -243,7 +214,7 @@ class UndoGuard:
                 continue
             if entry.peer in removed_peers or entry.id in kept_out:
                 continue
-            if details.added >= self._since:
+            if details.added >= self.forecast.undoing.since:
                 message = f"{entry.label} stays, although an admin has added it in that time"
                 self._warn(message, f"evict {self._mesh} {entry.id}")
             else:
@@ -261,18 +232,15 @@ class UndoGuard:
 
     def _check_admins(self) -> None:
         directory = self._context.directory
-        undone = (each for each in directory.documents(AdminChange) if not self._stays(each.by, each.hash))
-        removed_certificates = {each.admin for each in undone if not each.appoints}
-        for admin in map(self._context.verifier.read, sorted(removed_certificates)):
-            if isinstance(admin, AdminCertificate) and admin not in directory.admins:
-                holder = directory.member_of(admin)
-                id_ = node_id(admin.key)
-                message = f"its removal of the admin {holder.record.name if holder else id_} is undone"
-                self._warn(message, f"admin remove {self._mesh} {id_}")
+        restored = {each.key: each for each in self._after.authority.admins if each not in directory.admins}
+        for key, admin in sorted(restored.items()):
+            holder = directory.member_of(admin)
+            message = f"its removal of the admin {holder.record.name if holder else node_id(key)} is undone"
+            self._warn(message, f"admin remove {self._mesh} {node_id(key)}")
 
     def _check_tokens(self) -> None:
         open_tokens = self._after.open_tokens(self._context.wall())
-        reopened = [token for token in open_tokens if self._before.tokens[token.hash].is_cancelled]
+        reopened = [token for token in open_tokens if self._before.tokens.get(token.hash, token).is_cancelled]
         self.reopened_tokens = issued_under(self._certificates, reopened)
         for token in reopened:
             if token not in self.reopened_tokens:
@@ -314,9 +282,25 @@ class UndoGuard:
                 message = f"the reach of {person} gets back {', '.join(gains)}"
                 self._warn(message, f"revoke {self._mesh} --owner {person} --reach DEST")
 
+    def _check_other_settings(self) -> None:
+        """The settings of a machine that is gone, such as one that the admin has invited, do not matter."""
+        names = (name for name in self._old.merged_states.keys() - self._checked if _is_for_whole_mesh(name))
+        if subjects := {subject_of_setting(name) for name in names if self._is_lost(name)}:
+            message = (
+                f"the earlier versions of these settings are lost, and could not be restored: {first_few(subjects)}"
+            )
+            self.warnings.append(
+                Problem("value-lost", message, "set them again; `smeg-cli history` shows what is left")
+            )
+
     def _sign(self, setting: str, value: bytes) -> None:
         signed = self._context.setting_signer.sign_change(self._old.merged_state(setting), lambda _: value)
         self.documents += signed.documents
 
     def _warn(self, message: str, command: str) -> None:
         self.warnings.append(Problem("access-restored", message, f"if that is wrong, run `smeg-cli {command}`"))
+
+
+def _is_for_whole_mesh(setting: str) -> bool:
+    kind = kind_of_setting(setting)
+    return kind is None or kind.importance is Importance.WHOLE_MESH

@@ -97,6 +97,9 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None, yes: b
     if invalidated := result.get("left_out"):
         reason = "it had signed more documents than a removal can keep valid"
         report("warning", f"{reason}, so the {invalidated} least important are now invalid")
+    if result.get("by_journal") is False:
+        reason = "this node's journal lacks that time, so the dates that the admin has signed have decided"
+        report("warning", f"{reason}; check `smeg-cli history` for changes that were dated back")
     for machine in result["kept_out"]:
         _report_kept_out(mesh, machine)
     for warning in result["warnings"]:

@@ -130,10 +130,10 @@ def _show_sentences(entries: Sequence[HistoryRow]) -> None:
         click.echo(day or "at an unknown time")
         for row in rows:
             time_of_day = local_time(row["at"]).partition(" ")[2]
-            print_message(sanitise(_sentence(row)), f"{time_of_day:5}  ")
+            print_message(sanitise(sentence(row)), f"{time_of_day:5}  ")
 
 
-def _sentence(row: HistoryRow) -> str:
+def sentence(row: HistoryRow) -> str:
     template = _SENTENCES.get(row["what"], _UNKNOWN_KIND)
     if row["what"] == "admitted" and row["name"] == _signer(row):
         # The founder of a mesh signs its own admission.

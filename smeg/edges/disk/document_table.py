@@ -1,4 +1,4 @@
-"""Stores the signed membership documents in SQLite, as opaque bytes keyed by mesh and hash.
+"""Stores the signed membership documents in SQLite, as opaque bytes keyed by mesh and hash, and their journal.
 
 The database is opened on first use, with a full integrity check. A damaged one is moved aside, because gossip can
 deliver the documents again. This module never parses a document or limits its size, and every write is durable when its
@@ -10,15 +10,18 @@ import sqlite3
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 from smeg.documents.signing import document_hash
 from smeg.edges.disk import state_files
 from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, is_mounted_read_only, store_errors, sync_folder
+from smeg.edges.disk.journal_table import JournalTable
 from smeg.edges.disk.loader import path_for_copy, unreadable
 from smeg.edges.disk.schema import MIGRATIONS, copy, newer_database_error, upgrade
 from smeg.errors import LocalError, Problem
 from smeg.model.storage.damage import Damage
+from smeg.model.storage.journal import JournalEntry, Past
 from smeg.problems.daemon import DATABASE_DAMAGED, STORE_FAILED
 from smeg.problems.kind import DEFAULT_REMEDY
 
@@ -118,25 +121,39 @@ class DocumentTable:
             return {}, []
         return {row_mesh: tuple(documents) for row_mesh, documents in by_mesh.items()}, corrupt_rows
 
-    def replace(self, mesh: str, obsolete: Iterable[bytes], documents: Iterable[bytes]) -> None:
+    def read_journal(self, mesh: str, time: int) -> Past:
+        documents = {document_hash(raw): raw for raw in self.read(mesh).get(mesh, ())}
+        connection = self._open_connection()
+        with self._converted_errors():
+            return JournalTable(connection, mesh).read(time, documents)
+
+    def replace(
+        self, mesh: str, obsolete: Iterable[bytes], documents: Iterable[bytes], journal: JournalEntry | None = None
+    ) -> None:
         """Delete the documents of a mesh with these hashes (BLAKE2b-256) and add others, atomically."""
         rows = _rows(mesh, documents)
         with self._transaction() as database:
-            dropped = [(mesh, digest) for digest in obsolete]
-            database.executemany("DELETE FROM documents WHERE mesh = ? AND hash = ?", dropped)
+            fetch = partial(_fetch, database, mesh)
+            dropped = {digest: raw for digest in obsolete if (raw := fetch(digest)) is not None}
+            database.executemany(
+                "DELETE FROM documents WHERE mesh = ? AND hash = ?", [(mesh, each) for each in dropped]
+            )
             database.executemany(_INSERT, rows)
+            if journal is not None:
+                JournalTable(database, mesh).write(journal, dropped, fetch)
 
     def replace_all(self, mesh: str, documents: Iterable[bytes]) -> None:
-        """Delete all documents of a mesh and save these instead, atomically."""
+        """Delete all documents of a mesh and its journal, and save these instead, atomically."""
         rows = _rows(mesh, documents)
         with self._transaction() as database:
-            database.execute("DELETE FROM documents WHERE mesh = ?", (mesh,))
+            _delete_mesh(database, mesh)
             database.executemany(_INSERT, rows)
 
     def keep_only(self, meshes: set[str]) -> None:
         with self._transaction() as database:
             stored = {row[0] for row in database.execute("SELECT DISTINCT mesh FROM documents")}
-            database.executemany("DELETE FROM documents WHERE mesh = ?", [(mesh,) for mesh in stored - meshes])
+            for mesh in stored - meshes:
+                _delete_mesh(database, mesh)
 
     def copy(self, target: Path) -> None:
         """Copy the whole database, as it is at this moment, into another file."""
@@ -283,6 +300,16 @@ class DocumentTable:
 
 def _means_damage(extended_code: int) -> bool:
     return extended_code in _READ_ERROR_CODES or extended_code & _PRIMARY_CODE_MASK in _CORRUPT_CODES
+
+
+def _fetch(database: sqlite3.Connection, mesh: str, digest: bytes) -> bytes | None:
+    row = database.execute("SELECT bytes FROM documents WHERE mesh = ? AND hash = ?", (mesh, digest)).fetchone()
+    return None if row is None else row[0]
+
+
+def _delete_mesh(database: sqlite3.Connection, mesh: str) -> None:
+    database.execute("DELETE FROM documents WHERE mesh = ?", (mesh,))
+    JournalTable(database, mesh).clear()
 
 
 def _rows(mesh: str, documents: Iterable[bytes]) -> list[tuple[str, bytes, bytes]]:

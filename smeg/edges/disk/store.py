@@ -42,6 +42,7 @@ from smeg.edges.disk.symlinks import refuse_links
 from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.messages import Loaded
 from smeg.model.storage.damage import Damage, Fault, StateDamage
+from smeg.model.storage.journal import JournalEntry, Past
 from smeg.model.storage.machine import MachineChange
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
@@ -270,11 +271,21 @@ class Store:
         if self._log.of(mesh.id):
             self._read_mesh(mesh.id)  # The save may have replaced a damaged file.
 
-    def replace_documents(self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]) -> None:
+    def replace_documents(
+        self,
+        mesh: str,
+        obsolete_hashes: tuple[bytes, ...],
+        documents: tuple[bytes, ...],
+        journal: JournalEntry | None = None,
+    ) -> None:
         """Like `DocumentTable.replace`. Ignores unknown hashes. Also raises `mesh-unknown` and `mesh-invalid`."""
         self._require_mesh(mesh)
         _check_sizes(documents)
-        self._documents.replace(mesh, obsolete_hashes, documents)
+        self._documents.replace(mesh, obsolete_hashes, documents, journal)
+
+    def read_journal(self, mesh: str, time: int) -> Past:
+        self._require_mesh(mesh)
+        return self._documents.read_journal(mesh, time)
 
     def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> Path | None:
         """Remove a mesh with its keys and documents, if there is one. After a failure, call it again.

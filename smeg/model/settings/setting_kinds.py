@@ -234,6 +234,12 @@ LATEST_WINS_SETTINGS = tuple(kind.name for kind in KINDS if kind.merge is MergeP
 _BY_NAME = {kind.name: kind for kind in KINDS}
 
 
+def subject_of_setting(setting: str) -> str:
+    """A word for users, such as `rules` or `names`."""
+    kind = kind_of_setting(setting)
+    return kind.event.partition("-")[0] if kind is not None else setting.partition(":")[0]
+
+
 def kind_of_setting(setting: str) -> SettingKind | None:
     """None for a setting of a later release."""
     prefix, colon, _ = setting.partition(":")

@@ -115,6 +115,9 @@ def _is_void(original: SettingChange, settings: Sequence[Setting], removals: Col
     one that 1.2.0 has signed omits replaced versions. So if Ann 5 has replaced Ann 3 and is valid, Ann 3 is valid too.
     """
     admin_removals = [each for each in removals if _admin_key(each.admin) == original.admin]
+    if recoveries := [each.serial for each in admin_removals if each.is_recovery]:
+        # The thief can sign a removal of himself that lists anything.
+        admin_removals = [each for each in admin_removals if each.is_recovery and each.serial == max(recoveries)]
     if not admin_removals or any(original.hash in each.still_valid for each in admin_removals):
         return False
     later = (each for each in settings if each.by == original.by and each.version >= original.number)

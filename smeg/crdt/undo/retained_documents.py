@@ -4,18 +4,18 @@ That list has a size limit, and an admin must not be able to block its removal b
 documents are ranked, and those that do not fit become invalid.
 """
 
-from collections.abc import Collection, Container, Iterator
+from collections.abc import Iterable, Iterator
 from enum import IntEnum
+from math import inf
 
-from actors.mesh.directory import MemberDirectory
+from smeg.crdt.inventory import Inventory
 from smeg.documents.certificates import InviteCertificate
-from smeg.documents.records import MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES, CertifiedNode, Member
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import PREFIX_BYTES, CertifiedNode
 from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, InviteRevocation, NodeEviction, SettingPart
 from smeg.model.settings import tags
 from smeg.model.settings.restrictions import holder_in
 from smeg.model.settings.setting_kinds import Importance, kind_of_setting
-
-MAX_RETAINED = MAX_PARTS * MAX_LIST_ENTRIES
 
 
 class _Rank(IntEnum):
@@ -36,59 +36,59 @@ class _Rank(IntEnum):
 _SETTING_RANKS = {Importance.WHOLE_MESH: _Rank.WHOLE_MESH, Importance.REVOCATION: _Rank.REVOCATION}
 
 
-def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes], until: float) -> list[bytes]:
-    """The hash prefixes of all documents in use that were signed under these admin certificates no later than `until`,
-    sorted by rank and then by age."""
-    ranker = _Ranker(directory, certificates, until)
-    ranked = sorted((*ranker.node_certificates(), *ranker.admin_documents()))
-    return list(dict.fromkeys(digest[:PREFIX_BYTES] for _rank, _signed_at, digest in ranked))
+def documents_in_use(
+    inventory: Inventory,
+    own: NodeKey,
+    certificates: frozenset[bytes],
+    memberships: Iterable[CertifiedNode],
+    until: float = inf,
+) -> list[bytes]:
+    """The hashes of all documents in use that were signed under these admin certificates no later than `until`, sorted
+    by rank and then by age. Of a change that only another admin's copy holds, no more than the prefix is known."""
+    ranker = _Ranker(inventory, certificates, until)
+    ranked = sorted((*ranker.node_certificates(memberships, own), *ranker.admin_documents()))
+    whole = {digest[:PREFIX_BYTES] for *_, digest in ranked if len(digest) > PREFIX_BYTES}
+    return list(dict.fromkeys(digest for *_, digest in ranked if digest not in whole))
 
 
-def uncertified_members(
-    directory: MemberDirectory, certificates: Collection[bytes], retained: Container[bytes]
-) -> list[Member]:
-    """The members that are removed if only the `retained` documents of these admin certificates stay valid."""
-
-    def is_void(certified: CertifiedNode) -> bool:
-        return certified.admin in certificates and certified.admin_signed_hash[:PREFIX_BYTES] not in retained
-
-    members = (each.member for each in directory.inventory.nodes.values() if not each.state.is_departed)
-    return [member for member in members if any(map(is_void, member.certified.with_ancestors()))]
+def current_certificates(inventory: Inventory) -> Iterator[CertifiedNode]:
+    return (each.member.certified for each in inventory.nodes.values() if not each.state.is_departed)
 
 
 class _Ranker:
     """Lists the rank, the signing time and the hash of each document of the removed admin."""
 
-    def __init__(self, directory: MemberDirectory, certificates: frozenset[bytes], until: float) -> None:
-        self._directory = directory
+    def __init__(self, inventory: Inventory, certificates: frozenset[bytes], until: float) -> None:
+        self._settings = inventory.facts.settings
         self._certificates = certificates
         self._until = until
-        self._known_nodes = directory.all_known_nodes()
-        used = directory.users_by_invite().keys()
-        invites = ((key, each) for key, each in directory.issuers.items() if isinstance(each, InviteCertificate))
+        authority = inventory.authority
+        self._known_nodes = {each.node for each in authority.credentials.values()}
+        used = {each.joined_with for each in authority.credentials.values() if each.joined_with is not None}
+        invites = ((key, each) for key, each in authority.issuers.items() if isinstance(each, InviteCertificate))
         of_other_admins = {key for key, each in invites if each.issuer not in certificates}
         self._surviving_invites = used | of_other_admins
         # An invitation setting holds the tags that an invite gives to its users.
         self._settings_of_used_invites = set(map(tags.invitation_setting_name, used))
 
-    def node_certificates(self) -> Iterator[tuple[_Rank, int, bytes]]:
+    def node_certificates(
+        self, memberships: Iterable[CertifiedNode], own: NodeKey
+    ) -> Iterator[tuple[_Rank, int, bytes]]:
         """The `serial` of a certificate is the time at which its node joined."""
-        for key, entry in self._directory.inventory.nodes.items():
-            if entry.state.is_departed:
-                continue
-            rank = _Rank.OWN_CERTIFICATE if key == self._directory.own else _Rank.CERTIFICATE
-            for each in entry.member.certified.with_ancestors():
+        for certified in memberships:
+            rank = _Rank.OWN_CERTIFICATE if certified.node == own else _Rank.CERTIFICATE
+            for each in certified.with_ancestors():
                 if each.admin in self._certificates and each.serial <= self._until:
                     yield rank, each.serial, each.admin_signed_hash
 
     def admin_documents(self) -> Iterator[tuple[_Rank, int, bytes]]:
         """A mesh-wide setting is split into `SettingPart`s. A re-signed copy of one has the time of its original."""
-        for document in self._directory.facts.settings.documents.values():
+        for document in self._settings.documents.values():
             signed_at = document.original_at if isinstance(document, SettingPart) else document.at
             if document.by in self._certificates and signed_at <= self._until:
                 yield self._rank(document), signed_at, document.hash
         # Some setting changes survive only as copies that other admins have re-signed.
-        for part in self._directory.facts.settings.parts_with_prefix(""):
+        for part in self._settings.parts_with_prefix(""):
             original = part.causal_context.original if part.causal_context is not None else None
             if original is not None and original.by in self._certificates and original.at <= self._until:
                 yield self._rank(part), original.at, original.hash

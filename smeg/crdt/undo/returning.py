@@ -1,0 +1,94 @@
+"""Finds the nodes, devices and admins that an undo would let in again, and those that it would lock out."""
+
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from smeg.commands.values import SHORT_ID_LENGTH
+from smeg.crdt.inventory import DeviceEntry, Inventory, NodeEntry
+from smeg.crdt.undo.forecast import Forecast
+from smeg.documents.addresses import node_id
+from smeg.documents.certificates import AdminCertificate
+from smeg.documents.keys import NodeKey
+from smeg.model.devices.device_list import Device
+from smeg.model.membership.access_state import State
+
+
+class ReturningNode(Struct, frozen=True):
+    entry: NodeEntry
+    had_expired: bool
+    """False if it was evicted."""
+    is_admin: bool
+    devices: tuple[str, ...]
+    """The names of the devices that only its own absence has kept out."""
+
+
+class ReturningDevice(Struct, frozen=True):
+    entry: DeviceEntry
+    was_suspended: bool
+    """Whether it was disabled or had expired. False if its key was removed."""
+
+
+class ReturningAdmin(Struct, frozen=True):
+    """A node that is a member already, and only regains the role."""
+
+    entry: NodeEntry
+    roles: list[AdminCertificate]
+
+
+type Returning = ReturningNode | ReturningDevice | ReturningAdmin
+
+
+def returning(forecast: Forecast) -> list[Returning]:
+    """Sorted by name."""
+    devices = list(_returning_devices(forecast))
+    found = [*_returning_nodes(forecast, {each.entry.id for each in devices}), *devices]
+    return sorted(found, key=lambda each: (each.entry.name, each.entry.id))
+
+
+def _returning_nodes(forecast: Forecast, returning_devices: set[str]) -> Iterator[ReturningNode | ReturningAdmin]:
+    before = forecast.timeline.inventory
+    after = forecast.inventory
+    for key, entry in after.nodes.items():
+        if not forecast.has_access(key):
+            continue
+        earlier = before.nodes.get(key)
+        was_removed = earlier is None or earlier.state is State.LAPSED
+        had_expired = earlier is not None and earlier.state is State.EXPIRED and entry.state is not State.EXPIRED
+        roles = [each for each in after.admin_roles.get(key, ()) if each not in before.authority.admins]
+        if was_removed or had_expired:
+            own = (each for each in _usable_devices(after) if each.peer == key and each.id not in returning_devices)
+            yield ReturningNode(entry, had_expired, bool(roles), tuple(sorted(each.name for each in own)))
+        elif roles:
+            yield ReturningAdmin(entry, roles)
+
+
+def _returning_devices(forecast: Forecast) -> Iterator[ReturningDevice]:
+    before = forecast.timeline.inventory
+    listed = {device.wireguard: device for peer in forecast.devices.values() for device in peer.listed}
+    for entry in _usable_devices(forecast.inventory):
+        earlier = listed.get(entry.device.wireguard)
+        if earlier is None or earlier.wireguard in before.facts.evicted_devices:
+            yield ReturningDevice(entry, was_suspended=False)
+        elif _is_suspended(before, earlier):
+            yield ReturningDevice(entry, was_suspended=True)
+
+
+def _usable_devices(inventory: Inventory) -> Iterator[DeviceEntry]:
+    listed = (each for each in inventory.devices.values() if each.state is not State.REMOVED)
+    return (each for each in listed if not _is_suspended(inventory, each.device))
+
+
+def _is_suspended(inventory: Inventory, device: Device) -> bool:
+    facts = inventory.facts
+    is_disabled = device.details is not None and device.details.disabled
+    return is_disabled or facts.settings.restriction_of_device(device).has_ended(facts.wall)
+
+
+def losing_access(forecast: Forecast, admin_node: NodeKey) -> list[str]:
+    """The names of the other members, and of the devices, that have access now and none after a recovery."""
+    members = [each for each in forecast.removed_members() if each.key != admin_node]
+    names = [f"{each.record.name} ({node_id(each.key)[:SHORT_ID_LENGTH]})" for each in members]
+    staying = {each.id for each in _usable_devices(forecast.inventory) if each.peer != admin_node}
+    lost = (each for each in _usable_devices(forecast.timeline.inventory) if each.id not in staying)
+    return sorted(names) + sorted(f"{each.name}.{each.peer_names[0]}" for each in lost)

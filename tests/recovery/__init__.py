@@ -1,0 +1,1 @@
+"""Tests the journal, and the undo of an admin's changes."""
