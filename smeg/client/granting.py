@@ -3,13 +3,13 @@
 from collections.abc import Sequence
 from contextlib import suppress
 
-from smeg.commands.admins import GRANT
+from smeg.commands.admins import ADMIN_LIST, GRANT
 from smeg.commands.declaration import Ask
 from smeg.commands.details import SHOW
 from smeg.commands.node import STATUS
 from smeg.commands.values import SHORT_ID_LENGTH, MeshName
 from smeg.errors import LocalError, SmegError
-from smeg.problems.admin_names import with_admin_names
+from smeg.problems.admin_names import with_admin_names, with_recovery_hint
 from smeg.util.dns_labels import is_label
 
 
@@ -53,7 +53,19 @@ def not_an_admin(ask: Ask, mesh: MeshName) -> LocalError:
     """The `not-an-admin` error, for a command that checks the permission before it sends a request."""
     hint = f"run this on an admin's machine; `smeg-cli admin list {mesh['name']}` lists all admins"
     message = f"this node is not an admin of {mesh['name']}"
-    return LocalError("not-an-admin", message, hint_with_admins(ask, mesh["id"], hint))
+    hint = hint_with_admins(ask, mesh["id"], hint)
+    if offline := _only_admin_if_offline(ask, mesh["id"]):
+        hint = with_recovery_hint(hint, offline)
+    return LocalError("not-an-admin", message, hint)
+
+
+def _only_admin_if_offline(ask: Ask, mesh: str) -> str | None:
+    with suppress(SmegError):  # The caller has an error to report already.
+        nodes = {admin["node"] for admin in ask(ADMIN_LIST({"mesh": mesh}))["admins"] if admin["node"]}
+        member = ask(SHOW({"mesh": mesh, "name": nodes.pop()}))["member"] if len(nodes) == 1 else None
+        if member is not None and member["state"] in ("pruned", "daemon-down"):
+            return member["name"]
+    return None
 
 
 def _is_inactive(ask: Ask, mesh: str) -> bool:

@@ -15,3 +15,8 @@ def with_admin_names(hint: str, admins: Sequence[str]) -> str:
     """The hint with the names of the admins after its first `an admin`: `ask an admin (web or db)`."""
     names = " or ".join(admins[:MAX_NAMED])
     return _AN_ADMIN.sub(lambda found: f"{found[0]} ({names})", hint, count=1) if admins else hint
+
+
+def with_recovery_hint(hint: str, admin: str) -> str:
+    """For the hint of `not-an-admin`, if `admin` is the only one, and offline."""
+    return f"{hint}; {admin} is offline, and if it is lost or stolen, `smeg-cli recover --help` says how to replace it"

@@ -22,7 +22,10 @@ def test_a_member_replaces_the_admin_that_has_admitted_it(tmp_path):
         wait_for("the laptop answers", laptop.answers, 20)
         form_mesh("home", laptop, web)
         root = next(laptop.state.glob("meshes/*/root.key")).read_text().strip()
+        assert "recover" not in says(web, "invite") + says(web, "rules edit")
         laptop.kill9()
+        wait_for("a command names the way back", lambda: "smeg-cli recover" in says(web, "invite"), 30)
+        assert "laptop is offline" in says(web, "rules edit")
 
         web.ask("admin-add", mesh="home", node="web", root=root)
         evicted = says(web, "evict laptop --yes")

@@ -32,7 +32,7 @@ from smeg.model.settings.rules_value import summary
 from smeg.model.tunnels.interface import InterfaceState, PeerStats, Quality
 from smeg.model.tunnels.path_state import PathState
 from smeg.paths.relays import Relays
-from smeg.problems.admin_names import with_admin_names
+from smeg.problems.admin_names import with_admin_names, with_recovery_hint
 from smeg.util.replacing import replace
 
 
@@ -368,7 +368,12 @@ class MeshView(Struct):
         """The problem, with the names of this mesh's admins inserted into its hint."""
         if "an admin" not in problem.hint:
             return problem
-        return replace(problem, hint=with_admin_names(problem.hint, self.admin_names))
+        hint = with_admin_names(problem.hint, self.admin_names)
+        admins = self.admin_nodes
+        is_only_admin_offline = len(admins) == 1 and admins <= self.pruned | self.down
+        if problem.code == "not-an-admin" and is_only_admin_offline:
+            hint = with_recovery_hint(hint, self.admin_names[0])
+        return replace(problem, hint=hint)
 
     def display_name(self, key: NodeKey) -> str:
         """The name of a member, or the short id of any other node."""
