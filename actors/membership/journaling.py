@@ -5,11 +5,11 @@ from collections.abc import Callable, Iterator
 from smeg import messages as m
 from smeg.crdt.document_store import DocumentStore
 from smeg.crdt.store_changes import StoreChanges
+from smeg.crdt.undo.devices import describes_devices
 from smeg.documents.keys import NodeKey
 from smeg.documents.presence_reports import DAY
 from smeg.documents.removes import AdminDocument, HistoryList
 from smeg.documents.signing import document_hash
-from smeg.model.devices.device_undo import describes_devices
 from smeg.model.membership.members import Members
 from smeg.model.storage.journal import Contact, ContactMark
 from smeg.problems.clock_check import EARLIEST_PLAUSIBLE_TIME, TOLERATED_SKEW_SECONDS

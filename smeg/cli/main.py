@@ -77,7 +77,7 @@ COMMANDS = {
     ),
     "Meshes": (
         CommandEntry("list-meshes", "membership.meshes", "List the meshes that this node is in."),
-        CommandEntry("new-mesh", "membership.new_mesh", "Create a mesh with this node as its first member."),
+        CommandEntry("new-mesh", "setup.new_mesh", "Create a mesh with this node as its first member."),
         CommandEntry("join-mesh", "membership.join", "Join a mesh with a short code, or the token in FILE."),
         CommandEntry("leave-mesh", "membership.meshes", "Leave MESH and remove its interface from this node."),
     ),

@@ -13,5 +13,6 @@ def read_root_key(text: str, public: bytes, mesh_name: str) -> Secret:
     except ValueError:
         seed = b""
     if len(seed) != KEY_BYTES or node_key(Secret(seed)) != public:
-        raise LocalError("wrong-root", f"this is not the recovery code of {mesh_name}", "give the code of that mesh")
+        hint = "give the recovery code or the root key file of that mesh"
+        raise LocalError("wrong-root", f"this is not the root key of {mesh_name}", hint)
     return Secret(seed)

@@ -198,6 +198,7 @@ def test_an_undo_never_leaves_a_mesh_open_because_its_rules_are_lost():
     for port in (1, 2):
         stolen.apply(port)
     world.run(2)
+    admin.disk.lose_journal()
     assert "rules are lost" in admin.does("admin", "remove", stolen.name, "--undo", "10s")["warnings"][0]["message"]
     assert admin.ports_for(address) == {2}
 
@@ -208,6 +209,7 @@ def test_an_undo_returns_a_machine_to_its_owner_and_names_the_thiefs_device():
     for options in (["--tag", "dev"], ["--owner", "eve"], ["--tag", "loot"]):
         stolen.does("grant", "host3", *options)
     admin.do("add-device", name="backdoor", wireguard=KEY, remote=True)  # As a peer runs an admin's request.
+    admin.disk.lose_journal()
     answer = admin.does("admin", "remove", stolen.name, "--undo", "6s")
     assert "backdoor" in answer["warnings"][0]["message"]
     assert [row["tags"] for row in admin.does("members", "--owner", "ada")["expired"]] == [["user--ada"]]

@@ -120,5 +120,6 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield "identify", {"node": "two"}
     yield "forget", {"node": "two"}
     yield "evict", {"node": "two"}
+    yield "recover", {"node": "two", "root": root}
     yield "leave-mesh", {"mesh": "work"}
     yield "rotate-key", {}

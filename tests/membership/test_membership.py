@@ -143,7 +143,7 @@ def test_a_countersignature_is_saved_before_the_admitted_node_has_a_record() -> 
     proof = possession_proof(joiner.wireguard, x25519_public(OWN.curve), certificate)
     request = pack(PayloadKind.JOIN_REQUEST, [invite.document.raw, certificate, proof])
     made.handle(m.Received(MESH.id, m.Channel.JOIN, None, x25519_public(joiner.curve), request), 1.0)
-    assert settled(made, m.DocumentsLearned) == [m.DocumentsLearned(MESH.id, tuple(joiner.certificates[-3:]))]
+    assert [each.documents for each in settled(made, m.DocumentsLearned)] == [tuple(joiner.certificates[-3:])]
 
 
 def test_an_own_document_goes_to_the_neighbour_whose_news_it_is_sent_with() -> None:

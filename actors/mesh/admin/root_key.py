@@ -4,8 +4,6 @@ Only the root key can certify an admin or renew an admin's certificate. `smeg-cl
 because no command returns it. `smeg.crdt.admins` validates the changes on every node.
 """
 
-from binascii import a2b_base64
-
 from actors.mesh.admin.admins import newest_certificates
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
@@ -16,10 +14,11 @@ from smeg.commands import admins as commands
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.values import InMesh
 from smeg.documents.addresses import node_id
-from smeg.documents.admin_documents import seal_admin_change
-from smeg.documents.certificates import ALL_PREFIXES, AdminCertificate, Grant, Role, new_admin
-from smeg.documents.keys import KEY_BYTES, NodeKey, Secret
+from smeg.documents.admin_documents import seal_appointment
+from smeg.documents.certificates import AdminCertificate
+from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.removes import AdminChange
+from smeg.documents.root_keys import read_root_key
 from smeg.errors import LocalError
 from smeg.util.replacing import replace
 
@@ -28,7 +27,8 @@ type RootSigner = tuple[AdminCertificate, Secret]
 
 def root_signer(context: MeshContext, borrowed: str | None) -> RootSigner:
     """The root key that a request has brought in base64, or else the one on this node. Raises `LocalError`."""
-    return context.authority.root(None if borrowed is None else _parse_key(borrowed))
+    stored = context.committer.stored
+    return context.authority.root(None if borrowed is None else read_root_key(borrowed, stored.root, stored.name))
 
 
 @handles(commands.ADMIN_ADD)
@@ -51,8 +51,9 @@ def add_admin(context: MeshContext, arguments: commands.AddAdminRequest) -> Chan
         raise LocalError("bad-argument", message, hint)
     # If the member was an admin before, the new certificate needs a higher serial than the revoked ones.
     serial = max(context.wall(), _highest_earlier_serial(context, target.key) + 1)
-    grant = Grant(Role.PEER, ALL_PREFIXES, exit=True, expires=context.wall() + ADMIN_CERTIFICATE_LIFETIME)
-    documents = (*_certify(context, root, target.key, serial, grant), *renewals)
+    signer, seed = root
+    appointment = seal_appointment(context.mesh, seed, target.key, serial, context.wall())
+    documents = (signer.document.raw, appointment.raw, *renewals)
     return Change(documents=tuple(dict.fromkeys(documents)), response=response)
 
 
@@ -79,24 +80,11 @@ def _due_for_renewal(context: MeshContext) -> list[AdminCertificate]:
 
 
 def _renewals(context: MeshContext, root: RootSigner, admins: list[AdminCertificate]) -> tuple[bytes, ...]:
-    wall = context.wall()
-    documents: list[bytes] = []
-    for admin in admins:
-        # The serial says since when a node has been an admin, so it stays the same.
-        grant = replace(admin.grant, expires=wall + ADMIN_CERTIFICATE_LIFETIME)
-        documents += _certify(context, root, admin.key, admin.serial, grant, renewed_at=wall)
-    return tuple(dict.fromkeys(documents))
-
-
-def _certify(
-    context: MeshContext, root: RootSigner, key: NodeKey, serial: int, grant: Grant, renewed_at: int = 0
-) -> tuple[bytes, ...]:
-    """Sign an admin certificate with this `serial`, and the change that publishes it. `renewed_at` orders renewals."""
     signer, seed = root
-    certificate = context.verifier.read(new_admin(seed, key, serial, grant).raw)
-    assert isinstance(certificate, AdminCertificate)
-    change = seal_admin_change(context.mesh, certificate, signer.document, seed, serial=renewed_at, appoints=True)
-    return signer.document.raw, change.raw
+    renewals = [
+        seal_appointment(context.mesh, seed, each.key, each.serial, context.wall(), renews=True) for each in admins
+    ]
+    return tuple(each.raw for each in (signer.document, *renewals)) if renewals else ()
 
 
 @handles(commands.ROOT_USE)
@@ -122,15 +110,3 @@ def set_root_key(context: MeshContext, root: Secret | None) -> Change[commands.R
 
     files = replace(stored, root_seed=root)
     return Change(files=files, response={"mesh": stored.name, "changed": True}, on_saved=saved)
-
-
-def _parse_key(text: str) -> Secret:
-    try:
-        secret = a2b_base64(text, strict_mode=True)
-    except ValueError:
-        secret = b""
-    if len(secret) != KEY_BYTES:
-        raise LocalError(
-            "wrong-root", "this is not a root key", "give the recovery code, or a file from `smeg-cli root export`"
-        )
-    return Secret(secret)

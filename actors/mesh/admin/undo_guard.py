@@ -17,7 +17,6 @@ from smeg.crdt.inventory import DeviceEntry, Entry, NodeEntry
 from smeg.crdt.known_tokens import KnownToken
 from smeg.crdt.undo.forecast import Forecast
 from smeg.documents.addresses import node_id
-from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.documents.restrictions import NO_ACCESS, Restriction, write_restriction
@@ -25,7 +24,7 @@ from smeg.documents.version_vectors import has_seen
 from smeg.errors import Problem
 from smeg.model.devices.details import AdminAction
 from smeg.model.membership.access_state import State
-from smeg.model.settings import reaches, restrictions, tags
+from smeg.model.settings import reaches, tags
 from smeg.model.settings.owners import GUEST, ordinary_tags, owner_of
 from smeg.model.settings.setting_kinds import Importance, kind_of_setting, subject_of_setting
 from smeg.model.settings.setting_versions import vector_of
@@ -122,7 +121,7 @@ class UndoGuard:
         """A renewal signs both for the new key. Without them, neither `evict-owner` nor time would end its access."""
         loses_owner = owner_of(self._before.tags_of(entry)) and not owner_of(self._after.tags_of(entry))
         loses_expiry = (
-            self._before.restriction_of(entry).ends is not None and self._restriction_after(entry).ends is None
+            self._restriction_before(entry).ends is not None and self._after.restriction_of(entry).ends is None
         )
         return bool(loses_owner or loses_expiry)
 
@@ -138,8 +137,8 @@ class UndoGuard:
         if GUEST in old_tags - new_tags:
             gains.append("the access of a non-guest")
 
-        old = self._before.restriction_of(entry)
-        new = self._restriction_after(entry)
+        old = self._restriction_before(entry)
+        new = self._after.restriction_of(entry)
         both = old & new
         if both.ends != new.ends:
             gains.append("permanent access" if new.ends is None else "a later expiry")
@@ -148,13 +147,11 @@ class UndoGuard:
             gains.append("revoked permissions")
         return gains
 
-    def _restriction_after(self, entry: Entry) -> Restriction:
-        state = self._new.merged_state(entry.restriction_setting)
-        if isinstance(entry, NodeEntry) and not state.settings:
-            invitation = self._before.authority.issuers.get(entry.member.certified.joined_with or b"")
-            if isinstance(invitation, InviteCertificate) and invitation.ends is not None:
-                return Restriction(ends=invitation.ends, since=invitation.serial)
-        return restrictions.merged_restriction(state)
+    def _restriction_before(self, entry: Entry) -> Restriction:
+        """A node's entry carries its restriction, and this one is from after the undo."""
+        if isinstance(entry, DeviceEntry):
+            return self._before.restriction_of(entry)
+        return self.forecast.timeline.now.roster.restrictions.of(entry.member.certified)
 
     def _keep_out(self, entry: Entry) -> None:
         """It keeps only what it has both with and without the undone changes, so an extension widens nothing.
@@ -166,7 +163,7 @@ class UndoGuard:
             kept |= {GUEST}
         self._sign(entry.tag_setting, self._tag_value(entry, kept))
 
-        restriction = self._restriction_after(entry) & self._before.restriction_of(entry)
+        restriction = self._after.restriction_of(entry) & self._restriction_before(entry)
         if self._is_lost(entry.restriction_setting):
             restriction &= replace(NO_ACCESS, ends=None)
         if self._may_expire(entry):

@@ -1,4 +1,4 @@
-"""Restores this peer's devices when the removal of an admin undoes its changes (`smeg/model/devices/device_undo.py`).
+"""Restores this peer's devices when the removal of an admin undoes its changes (`smeg/crdt/undo/devices.py`).
 
 That is repeated at each start while the journal may cover it, so that neither a crash nor a restore loses it.
 """
@@ -9,11 +9,11 @@ from actors.mesh.devices.own_devices import OwnDevices
 from actors.mesh.journal_reader import JournalReader
 from actors.mesh.mailbox import Outbox, Update
 from smeg import messages as m
+from smeg.crdt.undo.devices import device_pasts, devices_after
 from smeg.documents.removes import Undoing
 from smeg.errors import Problem
 from smeg.model.devices.device_list import still_valid
 from smeg.model.devices.device_states import differences
-from smeg.model.devices.device_undo import device_pasts, devices_after
 from smeg.model.storage.journal import Past
 from smeg.util.schedule import Schedule
 

@@ -14,6 +14,7 @@ from smeg.crdt.admins import roles_by_node
 from smeg.crdt.document_store import DocumentStore
 from smeg.crdt.inventory import Inventory
 from smeg.crdt.store_views import inventory_of
+from smeg.crdt.undo.devices import describes_devices, device_pasts, devices_after
 from smeg.crdt.undo.earlier_certificates import earlier_certificates
 from smeg.crdt.undo.retained_documents import current_certificates, documents_in_use
 from smeg.crdt.undo.timeline import Timeline
@@ -35,7 +36,6 @@ from smeg.documents.token_summary import TokenSummary
 from smeg.errors import Problem
 from smeg.model.devices import device_list
 from smeg.model.devices.device_list import Device
-from smeg.model.devices.device_undo import describes_devices, device_pasts, devices_after
 from smeg.model.membership.access_state import State
 from smeg.model.membership.annex_table import annexes_with_label
 from smeg.model.settings.merged_state import MergedState

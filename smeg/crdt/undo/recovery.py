@@ -15,7 +15,7 @@ from smeg.crdt.undo.timeline import Timeline
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import MAX_RETAINED
 from smeg.documents.certificates import AdminCertificate
-from smeg.documents.keys import Entropy, NodeKey, Secret
+from smeg.documents.keys import Entropy, NodeKey
 from smeg.documents.root_keys import read_root_key
 from smeg.errors import LocalError, Problem
 from smeg.model.membership.delivery import Delivery
@@ -74,18 +74,13 @@ def plan_recovery(
         returning=list(map(_as_row, candidates)),
         removed=losing_access(forecast, lost.node),
         warnings=list(map(problem_row, _warnings(forecast, lost))),
-        changed=root is not None,
+        changed=False,
     )
     if root is None:
         return Recovery(response)
-    return _sign(forecast, lost, _refused(candidates, request), root, entropy, response)
-
-
-def _sign(
-    forecast: Forecast, lost: _LostAdmin, refused: list[Returning], root: Secret, entropy: Entropy, response: Recovered
-) -> Recovery:
-    documents = RecoverySigner(forecast, root, entropy).sign(lost.node, refused)
-    return Recovery(response, documents, Delivery(f"the removal of the admin {lost.name}", (lost.node,)))
+    documents = RecoverySigner(forecast, root, entropy).sign(lost.node, _refused(candidates, request))
+    delivery = Delivery(f"the removal of the admin {lost.name}", (lost.node,))
+    return Recovery({**response, "changed": bool(documents)}, documents, delivery)
 
 
 def _find_admin(timeline: Timeline, text: str) -> _LostAdmin:

@@ -48,9 +48,21 @@ class RecoverySigner:
         self._valid = [each for each in forecast.store.chain.credentials.values() if not removals.is_orphaned(each)]
 
     def sign(self, lost_node: NodeKey, refused: list[Returning]) -> tuple[bytes, ...]:
-        """Raises `LocalError`."""
+        """Empty if an earlier recovery has done it all. Raises `LocalError`."""
+        documents = [] if self._is_overruled() else self._undo(lost_node, refused)
+        documents += (each.raw for each in self._appoint())
+        return tuple(dict.fromkeys([self._by.raw, *documents])) if documents else ()
+
+    def _is_overruled(self) -> bool:
+        """Whether a recovery of the same admin reaches back at least as far."""
         forecast = self._forecast
-        documents = [self._by, *forecast.sign_removal(self._by, self._root, self._hash_key)]
+        removals = forecast.timeline.now.roster.admins.valid_removals()
+        earlier = (each.change.undoing for each in removals if each.covers(forecast.admin))
+        return any(each and each.is_recovery and each.since <= forecast.undoing.since for each in earlier)
+
+    def _undo(self, lost_node: NodeKey, refused: list[Returning]) -> list[bytes]:
+        forecast = self._forecast
+        documents = forecast.sign_removal(self._by, self._root, self._hash_key)
         documents += self._evict_node(lost_node, _LOST)
         for one in refused:
             documents += self._remove_again(one)
@@ -58,9 +70,8 @@ class RecoverySigner:
         documents += self._suspend_devices_of_older_peers()
         documents += self._cancel_tokens_again()
         documents += self._copy_rules()
-        documents += self._appoint()
         revocations = forecast.sign_token_revocations(self._by, self._root)
-        return tuple(dict.fromkeys([*(each.raw for each in documents), *revocations, *forecast.restored_documents()]))
+        return [*(each.raw for each in documents), *revocations, *forecast.restored_documents()]
 
     def _remove_again(self, one: Returning) -> Iterator[Document]:
         match one:
@@ -91,6 +102,15 @@ class RecoverySigner:
             raise LocalError("too-many-admitted", message, "`smeg-cli admin remove --undo` works without an eviction")
         with_users = admitted | key_prefixes(each.node for each in others if invite and each.invite == invite)
         closes = len(with_users) <= MAX_LIST_ENTRIES
+
+        # Others are kept out for a reason of their own, which a recovery with an earlier time may undo.
+        credentials = self._forecast.store.chain.credentials.values()
+        void = sorted(
+            {each.node for each in credentials if each.countersigner == node and roster.removals.is_orphaned(each)}
+        )
+        spared = key_prefixes(void[: max(0, MAX_LIST_ENTRIES - len(with_users))])
+        admitted |= spared
+        with_users |= spared
 
         mesh, by, root, wall = self._mesh, self._by, self._root, self._wall
         eviction = seal_evict(mesh, node, latest.serial, by, root, admitted, reason, invite, at=wall)
