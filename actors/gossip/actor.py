@@ -13,6 +13,7 @@ from collections.abc import Iterable
 
 from actors.gossip.edges import events
 from actors.gossip.edges.base_transport import BaseTransport, Inbound
+from actors.gossip.edges.calls import Calls
 from actors.gossip.edges.catch_ups import FlushBarriers
 from actors.gossip.edges.connections import TIMER_SLACK
 from actors.gossip.edges.dispatcher import Dispatcher
@@ -72,6 +73,7 @@ class GossipActor(Actor[Inbox, Outbox]):
         self._violations = Violations(self._address_book)
         self._resolver = io.resolver()
         self._search = PeerSearch(self._own, self._address_book, self._resolver, io.has_route)
+        self._calls = Calls(self._address_book, limits)
         self._dispatcher: Dispatcher | None = None
         self._dial_backs = io.dial_backs(keys.curve)
         self._key_queries = io.key_queries(self._resolver, self._random)
@@ -155,6 +157,8 @@ class GossipActor(Actor[Inbox, Outbox]):
                 return self._search.isolation_changed(message, now)
             case m.Dial():
                 return self._dial(message, now)
+            case m.Call():
+                self._calls.begin(message, now)
             case m.MembersChanged():
                 self._members_changed(message, now)
                 self._adapt_to_role()
@@ -179,6 +183,7 @@ class GossipActor(Actor[Inbox, Outbox]):
                 self._address_book.mesh_stopped(mesh)
                 self._links.mesh_stopped(mesh)
                 self._search.mesh_stopped(mesh)
+                self._calls.mesh_stopped(mesh, now)
                 self.transport.admit(self._address_book.curves)
                 self.transport.answer_code_queries(mesh, ())
                 self._tunnels.stop(mesh)
@@ -350,6 +355,8 @@ class GossipActor(Actor[Inbox, Outbox]):
         if received.sender is not None:
             self._barriers.note_heard(received.mesh, received.sender, inbound.arrived_at or now)
         match received.channel:
+            case m.Channel.MEMBERSHIP if received.sender is None:
+                self._calls.note_response(received, now)
             case m.Channel.TUNNEL:
                 if received.sender is not None:
                     self._tunnels.receive(received.mesh, received.sender, received.payload, now)
@@ -369,6 +376,7 @@ class GossipActor(Actor[Inbox, Outbox]):
         out += self._key_queries.poll(self.dispatcher.resolve, schedule)
         self._links.redial(self.dispatcher, schedule)
         out += self._search.act(self.dispatcher, schedule)
+        self._calls.act(self.dispatcher, schedule)
         self.dispatcher.expire(schedule)
         self._violations.expire(schedule)
 

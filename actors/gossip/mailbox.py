@@ -4,7 +4,8 @@ from actors.runtime.mailbox import Direct
 from smeg import messages as m
 
 type Inbox = (
-    m.CatchUp
+    m.Call
+    | m.CatchUp
     | m.CodeBoxes
     | m.Dial
     | m.DialBack

@@ -10,5 +10,6 @@ When an eviction arrives from a neighbour:
 3. A member that was offline misses the gossip, and fetches the eviction later by anti-entropy (`repair_rounds.py`).
 
 `admission.py` answers a node that joins, and `state_transfer.py` sends it all documents.
+If this node itself is evicted, `dormant.py` takes the place of `core.py`.
 `docs/internals/protocol.md` specifies the protocol.
 """

@@ -12,6 +12,7 @@ from contextlib import suppress
 
 from actors.membership.repair_sessions import ResponseLimits
 from actors.membership.state_transfer import StateTransfer
+from actors.membership.undo_calls import admin_removals
 from smeg import messages as m
 from smeg.crdt.clocks import time_payload
 from smeg.crdt.document_store import DocumentStore
@@ -51,6 +52,7 @@ class IntroductionResponder:
         if member is None:
             if digest == EMPTY:
                 payloads += limits.answer(curve, lambda: newest_record_of_sender(store, documents, curve), now)
+                payloads += limits.answer(curve, lambda: proof_of_undo(store, records, curve), now)
             return payloads
         if digest == EMPTY:
             payloads += self._full_state_for(member, now)
@@ -108,6 +110,16 @@ def proof_of_removal(store: DocumentStore, records: Iterable[Record], curve: byt
         for report in store.roster.proof_of_absence(record.node, wall):
             documents += [*store.chain.ancestry([report.credential]), report.raw]
     return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
+
+
+def proof_of_undo(store: DocumentStore, records: Iterable[Record], curve: bytes) -> list[bytes]:
+    """The payloads with the removals of admins, if the sender is neither a member nor evicted, as after `forget`. It
+    may be dormant, and has to run again before it can return."""
+    for record in records:
+        certified = store.roster.certified(record.node)
+        if certified is not None and certified.curve == curve and not store.roster.is_removed(record.node):
+            return list(chunks(PayloadKind.DOCUMENTS, admin_removals(store)))
+    return []
 
 
 def restrictions_of_both(store: DocumentStore, own: NodeKey, sender: NodeKey, digest: bytes) -> list[bytes]:

@@ -19,7 +19,7 @@ CATCH_UP_SECONDS = 10.0
 """How long this node has to be in contact until it has the changes that it has missed."""
 
 
-def _journaled(changes: StoreChanges) -> Iterator[bytes]:
+def journaled(changes: StoreChanges) -> Iterator[bytes]:
     """The hashes of the new documents that an undo may need. The lists of the audit log are large, and admins sign them
     anew by themselves."""
     yield from map(document_hash, changes.certificates)
@@ -56,8 +56,8 @@ class Journaling:
     def note(self, changes: StoreChanges) -> tuple[bytes, ...]:
         """The hashes to journal now."""
         if self._last is not None:
-            return tuple(_journaled(changes))
-        self._before_start += _journaled(changes)
+            return tuple(journaled(changes))
+        self._before_start += journaled(changes)
         return ()
 
     def start(self, now: float) -> list[m.DocumentsLearned]:
@@ -101,6 +101,12 @@ class Journaling:
             self._connected_at = schedule.now + CATCH_UP_SECONDS
             schedule.wake_at(self._connected_at)
         return []
+
+    def note_eviction(self) -> list[m.DocumentsLearned]:
+        """The mesh stops before the next round would notice that this node is cut off."""
+        self._connected_at = None
+        was_connected = self._last is not None and self._last.contact is Contact.CONNECTED
+        return self._mark(Contact.CUT_OFF, self._wall()) if was_connected else []
 
     def _note_clocks(self, now: float) -> None:
         self._seen_at = self._wall()

@@ -5,4 +5,5 @@
 
 To join a mesh, `commands.py` takes the command, `meshes.py` manages the lifecycle of the mesh, `factory.py` creates its
 actors, and `supervision.py` starts them. `reloading.py` and `overrides.py` change the configuration.
+`dormant_meshes.py` keeps a mesh after an eviction.
 """

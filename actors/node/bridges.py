@@ -1,7 +1,8 @@
 """Handles `bridge on` and `bridge off`, a runtime override of the meshes for which `advertiseRoutes` is not written.
 
 The override lists meshes by id, so a mesh that is joined later stays isolated. It never keeps a single mesh, which the
-next `bridge on` would connect to meshes that the user has not named with it.
+next `bridge on` would connect to meshes that the user has not named with it. A dormant mesh stays in the saved
+override, but not in the configuration, so that the bridge returns with the mesh.
 """
 
 from collections.abc import Collection, Mapping
@@ -33,8 +34,9 @@ def switch_bridge(reloading: ReloadHandler, request_id: int, arguments: BridgeRe
     before = _without(config, present, _ended(config, meshes))
     after = switch(before, present, named).without_damage(BRIDGED.name)
     check_userspace(after)
-    if after != config or config.is_damaged(BRIDGED.name):
+    if after != config or config.is_damaged(BRIDGED.name) or meshes.suspended_bridges:
         save_bridged(after.state_dir, after.bridged)
+        meshes.suspended_bridges = frozenset()
     return [*reloading.apply_config(after, now), m.Reply(request_id, {"changed": after != config})]
 
 
@@ -62,23 +64,31 @@ def without_bridge(config: Config, meshes: Mapping[str, str], named: Collection[
 
 
 def follow_meshes(reloading: ReloadHandler, now: float) -> list[Outbox]:
-    """Update the override for meshes that this node has left, or can read again. Call this once the meshes started."""
-    config = after = reloading.factory.config
+    """Update the override for meshes that this node has left, can read again, or that are dormant or have woken. Call
+    this once the meshes started."""
+    config = reloading.factory.config
     meshes = reloading.meshes
+    saved = config.bridged | meshes.suspended_bridges
     if meshes.damage.readable:
-        saved, _ = load_bridged(config.state_dir)  # A marker may have been out of reach.
-        after = replace(config, bridged=config.bridged | saved)
-    ended = _ended(after, meshes)
-    if ended:
-        after = _without(after, _memberships(meshes), ended)
-    if after.bridged == config.bridged:
+        on_disk, _ = load_bridged(config.state_dir)  # A marker may have been out of reach.
+        saved |= on_disk
+    if not saved:
         return []
+
+    chosen = replace(config, bridged=saved)
+    present = _memberships(meshes)
+    dormant = {mesh: entry.name for mesh, entry in meshes.dormant.items()}
+    ended = _ended(chosen, meshes).difference(dormant)
+    if ended:
+        chosen = _without(chosen, present | dormant, ended)
+    after = chosen if chosen.bridged.isdisjoint(dormant) else _without(chosen, present, dormant)
 
     try:
         if ended:
             # After a failure, the override stays as on disk. The next call retries, and a rejoin is refused.
-            save_bridged(after.state_dir, after.bridged)
-        return reloading.apply_config(after, now)
+            save_bridged(chosen.state_dir, chosen.bridged)
+        meshes.suspended_bridges = chosen.bridged - after.bridged
+        return reloading.apply_config(after, now) if after.bridged != config.bridged else []
     except LocalError as error:
         reloading.runtime.log("warning", "the bridge setting was not updated", problem=str(error.problem))
         return []

@@ -10,6 +10,7 @@ from actors.node.alert_support import AlertSupport
 from actors.node.bridges import switch_bridge
 from actors.node.configured_join import ConfiguredJoin
 from actors.node.device_support import DeviceSupport
+from actors.node.dormant_meshes import DormantMeshes
 from actors.node.duplicate_identity import DuplicateIdentityHandler
 from actors.node.factory import ActorFactory
 from actors.node.mailbox import ForwardedRequest, Outbox
@@ -27,7 +28,19 @@ from smeg.commands.catalogue import find
 from smeg.commands.checking import validate_arguments
 from smeg.commands.declaration import Command, Fields
 from smeg.commands.devices import ADD_DEVICE, DEVICE_HOST, RENEW_DEVICE, AddDeviceRequest, PeerHostRequest
-from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, NEW_MESH, JoinMeshRequest, NewMeshRequest
+from smeg.commands.meshes import (
+    DORMANT_MESHES,
+    JOIN_MESH,
+    LEAVE_MESH,
+    NEW_MESH,
+    REMOVAL_LOSSES,
+    DormantMesh,
+    DormantMeshList,
+    JoinMeshRequest,
+    Losses,
+    LossesRequest,
+    NewMeshRequest,
+)
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackupWrittenRequest
 from smeg.commands.rules import RULES_APPLY, ApplyRulesRequest
 from smeg.commands.values import InAnyMesh, InMesh, NoArguments
@@ -52,6 +65,7 @@ class CommandContext(Struct, frozen=True):
     """Joins a mesh automatically, with the token in `tokenFile` or `SMEG_TOKEN`."""
     devices: DeviceSupport
     duplicates: DuplicateIdentityHandler
+    dormant: DormantMeshes
     defer: Callable[[m.Request], None]  # Queues a request, to be dispatched again later.
 
     @property
@@ -118,14 +132,35 @@ def _join_mesh(context: CommandContext, arguments: JoinMeshRequest) -> list[Outb
         context.defer(context.request)  # Until the mesh has stopped, or the automatic join has ended.
     elif entry is not None and entry.progress is MeshProgress.STARTED:
         return context.to_mesh(mesh=token.mesh)  # Already joined, so the running Mesh actor decides on the token.
+    elif entry is None and not context.dormant.make_way(token.mesh, context.now):
+        context.defer(context.request)
     else:
         context.meshes.join(token, context.request.request_id)
+        if dormant := context.meshes.dormant.get(token.mesh):
+            return [m.RejoinBegun(token.mesh, dormant.dormancy)]
     return []
+
+
+@handles(DORMANT_MESHES)
+def _list_dormant_meshes(context: CommandContext, arguments: NoArguments) -> list[Outbox]:
+    rows = [DormantMesh(name=each.name, id=each.mesh, until=each.dormancy.until) for each in context.dormant.listed()]
+    return [m.Reply(context.request.request_id, DormantMeshList(meshes=rows))]
+
+
+@handles(REMOVAL_LOSSES)
+def _list_losses(context: CommandContext, arguments: LossesRequest) -> list[Outbox]:
+    is_about_leaving = not arguments.get("node")
+    if is_about_leaving and context.dormant.find(arguments["mesh"]) is not None:
+        return [m.Reply(context.request.request_id, Losses(losses=[]))]
+    return context.to_mesh()
 
 
 @handles(LEAVE_MESH)
 def _leave_mesh(context: CommandContext, arguments: InMesh) -> list[Outbox]:
     """The reply is sent later, when the mesh's actors have stopped and its state is deleted."""
+    if dormant := context.dormant.find(arguments["mesh"]):
+        context.dormant.leave(dormant, context.request.request_id)
+        return []
     entry = context.meshes.find_running(arguments["mesh"])
     entry.add_request(context.request.request_id)
     context.configured_join.on_leave_requested(entry.stored.id)

@@ -12,7 +12,9 @@ type Inbox = (
     | m.DeviceServices
     | m.DevicesServed
     | m.DiskFailed
+    | m.DormantMeshReplaced
     | m.DuplicateCheckContacts
+    | m.EvictionUndone
     | m.GossipReady
     | m.InterfaceReady
     | m.LinkRestored
@@ -46,12 +48,15 @@ type Outbox = (
     | m.MeshAnnounced
     | m.MeshStopped
     | m.Reconfigured
+    | m.RejoinBegun
     | m.Reply
+    | m.SaveDormancy
     | m.SaveHoursAlone
     | m.SelfConfigured
     | m.SendToKeyHolders
     | m.SetStateAside
     | m.SupervisorReport
+    | m.WakeMesh
 )
 
 type ForwardedRequest = m.Request | m.NoteBackup | m.NoteExport | m.TakeBackup

@@ -16,7 +16,10 @@ from smeg import messages as m
 from smeg.documents.tokens import Token
 from smeg.errors import Problem
 from smeg.model.membership.startup import Origin
+from smeg.model.storage.dormancy import Dormancy
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
+from smeg.problems.clock_check import utc_time
+from smeg.problems.members import EVICTED
 
 
 class MeshProgress(Enum):
@@ -41,7 +44,7 @@ class MeshPhase(Enum):
     STOPPING = auto()
     """The membership has ended. The interface is being removed, and the actors are stopping."""
     DELETING = auto()
-    """The Store actor deletes the mesh from disk."""
+    """The Store actor deletes the mesh from disk, or marks it as dormant."""
 
 
 class MeshEvent(Enum):
@@ -98,6 +101,8 @@ class MeshEntry(Struct):
     """Why the mesh has ended. None if this node has left it."""
     ended: EndedMesh | None = None
     """The record of `problem` that the Store saves for `status`. None if the mesh was never established."""
+    dormancy: Dormancy | None = None
+    """Set if the Store is to keep the mesh that has ended."""
     retry_at: float = 0.0
     """The earliest time to read the mesh again, while `is_waiting_to_load`."""
 
@@ -163,7 +168,7 @@ class MeshEntry(Struct):
         if self.phase in _LOADING:
             return [m.LoadMesh(self.stored.id)]
         if self.phase is MeshPhase.DELETING:
-            return [m.ForgetMesh(self.stored.id, self.ended)]
+            return [m.ForgetMesh(self.stored.id, self.ended, self.dormancy)]
         return []
 
     def add_request(self, request_id: int) -> None:
@@ -174,3 +179,35 @@ class MeshEntry(Struct):
         replies: list[Outbox] = [m.Reply(request_id, result, problem) for request_id in self.request_ids]
         self.request_ids = []
         return replies
+
+
+class DormantGoal(Enum):
+    WAIT = auto()
+    """For the eviction to be undone."""
+    WAKE = auto()
+    DELETE = auto()
+
+
+class DormantEntry(Struct):
+    """A mesh from which this node was evicted. `dormant_meshes.py` does the work."""
+
+    mesh: str
+    name: str
+    dormancy: Dormancy
+    hour_ends_at: float
+    goal: DormantGoal = DormantGoal.WAIT
+    awaits_store: bool = False
+    """Whether the Store actor was asked for the step that the goal needs."""
+    retry_at: float = 0.0
+    request_id: int | None = None
+    """Of `leave-mesh`."""
+
+    def set_goal(self, goal: DormantGoal) -> None:
+        self.goal = goal
+        self.awaits_store = False
+        self.retry_at = 0.0
+
+    @property
+    def hint(self) -> str:
+        """Replaces the hint of `evicted`."""
+        return EVICTED.hint("dormant", until=f"{utc_time(self.dormancy.until):%Y-%m-%d}", mesh=self.name)

@@ -2,8 +2,9 @@
 
 A mesh is created, joined or read from disk (its `origin`), and its six actors are started together. If one of them
 fails, all six are restarted from the state on disk, while the interface stays up. When a membership ends, the
-interface is removed, the actors stop, and then the Store actor deletes the mesh. While another daemon uses this node's
-keys, the meshes are paused: they have neither actors nor an interface, but stay on disk.
+interface is removed, the actors stop, and then the Store actor deletes the mesh, or after an eviction keeps it for
+`dormant_meshes.py`. While another daemon uses this node's keys, the meshes are paused: they have neither actors nor an
+interface, but stay on disk.
 """
 
 from math import inf
@@ -12,7 +13,7 @@ from actors.control.reports.shared.lookup import find_mesh
 from actors.mesh import mesh_creation
 from actors.node.factory import ActorFactory
 from actors.node.mailbox import Outbox
-from actors.node.mesh_entry import MeshEntry, MeshEvent, MeshPhase, MeshProgress
+from actors.node.mesh_entry import DormantEntry, MeshEntry, MeshEvent, MeshPhase, MeshProgress
 from actors.node.node_problems import NodeProblems
 from actors.node.supervision import DAY, STOP_TIMEOUT, Supervisor
 from actors.runtime.address import ActorKind
@@ -27,6 +28,7 @@ from smeg.errors import LocalError, Problem
 from smeg.model.addressing.ipv4 import derived_network
 from smeg.model.membership.startup import Keys
 from smeg.model.storage.damage import StateDamage
+from smeg.model.storage.dormancy import HOUR, Dormancy
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.model.tunnels.interface_names import former_interface_name, interface_name
 from smeg.problems.members import ADMIN_KEYS_LEFT_BEHIND
@@ -56,6 +58,10 @@ class Meshes(dict[str, MeshEntry]):
         self._problems = problems
         self.pause_reason: Problem | None = None
         self.damage = StateDamage()
+        self.dormant: dict[str, DormantEntry] = {}
+        """By mesh id. Such a mesh has a `MeshEntry` only while it is still ending, or this node joins it again."""
+        self.suspended_bridges: frozenset[str] = frozenset()
+        """The meshes of the saved `bridge on` that are not bridged while some of them are dormant."""
 
     def names(self) -> dict[str, str]:
         return {mesh: entry.stored.name for mesh, entry in self.items()}
@@ -163,6 +169,7 @@ class Meshes(dict[str, MeshEntry]):
             return []
         if not entry.is_on_disk:
             self._problems.clear_ended_meshes()
+            self.dormant.pop(started.mesh, None)  # In case a failed Store actor has not reported its replacement.
         entry.progress = MeshProgress.STARTED
         entry.token = None
         entry.is_ephemeral = started.ephemeral
@@ -204,8 +211,7 @@ class Meshes(dict[str, MeshEntry]):
     def loaded(self, stored: StoredMesh) -> None:
         """The Store actor has read this mesh from disk. Start it, unless the meshes are paused."""
         if stored.id in self.damage.unloaded and stored.id not in self:  # It was damaged when the daemon started.
-            phase = MeshPhase.LOADING if self.pause_reason is None else MeshPhase.PAUSED_LOADING
-            self[stored.id] = MeshEntry(stored, MeshProgress.SAVED, phase=phase)
+            self._add_loading(stored)
 
         entry = self.get(stored.id)
         if entry is None or not self._supervisor.have_ended(entry.slots):
@@ -215,7 +221,7 @@ class Meshes(dict[str, MeshEntry]):
 
         taken = {other.stored.interface for other in self.values() if other is not entry}
         if stored.interface in taken:
-            # Another mesh was added while this one was damaged.
+            # Another mesh was added while this one was damaged or dormant.
             if stored.former is not None:
                 taken.add(stored.former.interface)
             name = interface_name(stored.name, stored.id, taken)
@@ -231,6 +237,15 @@ class Meshes(dict[str, MeshEntry]):
         if self.pause_reason is None:
             entry.advance(MeshEvent.RESUME)
             self.start(entry)
+
+    def wake(self, stored: StoredMesh) -> None:
+        """Start a mesh that was dormant."""
+        self._add_loading(stored)
+        self.loaded(stored)
+
+    def _add_loading(self, stored: StoredMesh) -> None:
+        phase = MeshPhase.LOADING if self.pause_reason is None else MeshPhase.PAUSED_LOADING
+        self[stored.id] = MeshEntry(stored, MeshProgress.SAVED, phase=phase)
 
     def pause(self, reason: Problem, now: float) -> list[Outbox]:
         """Pause all meshes until `resume`. A mesh that was being created or joined ends instead."""
@@ -253,8 +268,8 @@ class Meshes(dict[str, MeshEntry]):
             if entry.advance(MeshEvent.RESUME):
                 self.start(entry)
 
-    def end_membership(self, mesh: str, problem: Problem | None, now: float) -> None:
-        """Stop the mesh for good, and delete it from disk. `problem` is None if the node has left it."""
+    def end_membership(self, mesh: str, problem: Problem | None, now: float, may_be_undone: bool = False) -> None:
+        """Stop the mesh, and delete it from disk unless that `may_be_undone`. `problem` is None after a leave."""
         entry = self.get(mesh)
         if entry is None or entry.is_ending:
             return
@@ -267,6 +282,10 @@ class Meshes(dict[str, MeshEntry]):
         if problem is not None and entry.is_on_disk:
             entry.ended = EndedMesh(mesh, problem, self._runtime.wall())
             self.show_ended(entry.ended, now)
+            wants_to_leave = bool(entry.request_ids)
+            if may_be_undone and not wants_to_leave and len(self.dormant) < MAX_MESHES:
+                entry.dormancy = Dormancy(entry.ended.at)
+                self.dormant[mesh] = DormantEntry(mesh, entry.stored.name, entry.dormancy, now + HOUR)
         elif problem is not None:
             earlier = self._problems.why_ended(mesh)
             if earlier is not None:

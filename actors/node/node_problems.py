@@ -1,8 +1,10 @@
 """Keeps the Node actor's problems for `status`, such as a failed reload or an eviction, until they expire."""
 
+from collections.abc import Mapping
 from math import inf
 
 from smeg.errors import Problem
+from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 
 MAX_PROBLEMS = 20
@@ -13,8 +15,9 @@ class NodeProblems:
         self._expiry: dict[tuple[Problem, str], float] = {}
         """Expiry times, by the problem and the id of the mesh whose ended membership it explains (or "")."""
 
-    def all(self) -> tuple[Problem, ...]:
-        return tuple(problem for problem, _ in self._expiry)
+    def all(self, hints: Mapping[str, str]) -> list[Problem]:
+        """`hints` replace those of ended memberships, by mesh id."""
+        return [replace(each, hint=hints[mesh]) if mesh in hints else each for each, mesh in self._expiry]
 
     def add(self, problem: Problem, until: float = inf, ended_mesh: str = "") -> None:
         """If there are too many problems, the one that would expire first is removed."""
@@ -31,6 +34,9 @@ class NodeProblems:
 
     def clear_ended_meshes(self) -> None:
         self._expiry = {(each, mesh): until for (each, mesh), until in self._expiry.items() if not mesh}
+
+    def clear_ended_mesh(self, ended: str) -> None:
+        self._expiry = {(each, mesh): until for (each, mesh), until in self._expiry.items() if mesh != ended}
 
     def act(self, schedule: Schedule) -> None:
         self._expiry = {key: until for key, until in self._expiry.items() if not schedule.is_due(until)}

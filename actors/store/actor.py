@@ -29,8 +29,9 @@ from smeg.commands.node import Archive, DamagedFile
 from smeg.commands.values import Changed
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.signing import document_hash
-from smeg.errors import LocalError, Problem
+from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.model.storage.damage import StateDamage
+from smeg.model.storage.dormancy import Dormancy
 from smeg.model.storage.journal import ContactMark, JournalEntry, Past
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
@@ -76,6 +77,8 @@ class Disk(Protocol):
 
     def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> Path | None:
         """Delete a mesh, and save why the membership has `ended`. Returns where its root or admin keys are kept."""
+
+    def save_dormancy(self, mesh: str, dormancy: Dormancy | None, ended: EndedMesh | None = None) -> None: ...
 
     def set_aside(self) -> Path:
         """Move the keys and meshes out of the way, so that the next daemon starts as a new node."""
@@ -131,6 +134,8 @@ class StoreActor(Actor[Inbox, Outbox]):
         self._write_at: float | None = None
         self._reported_damage = StateDamage()
         self._check_at: float | None = None
+        self._rejoining: dict[str, Dormancy] = {}
+        """The dormant meshes that this node is joining again."""
 
     @property
     def disk(self) -> Disk:
@@ -163,6 +168,18 @@ class StoreActor(Actor[Inbox, Outbox]):
                 return self._load(mesh_id, now)
             case m.ReadJournal():
                 return self._read_journal(message, now)
+            case m.SaveDormancy(mesh_id, dormancy):
+                return self._save_dormancy(mesh_id, dormancy)
+            case m.WakeMesh(mesh_id):
+                return [*self._wake(mesh_id, now), *self._keys_without_backup()]
+            case m.RejoinBegun(mesh_id, dormancy):
+                self._rejoining[mesh_id] = dormancy
+            case m.ForgetMesh(mesh_id) if mesh_id in self._rejoining:
+                del self._rejoining[mesh_id]
+                return [m.MeshForgotten(mesh_id)]
+            case m.ForgetMesh(mesh_id, ended, Dormancy() as kept):
+                failures = self._save_dormancy(mesh_id, kept, ended)
+                return [*failures, m.MeshForgotten(mesh_id), *self._keys_without_backup()]
             case m.ForgetMesh(mesh_id, ended):
                 return [*self._delete_mesh(mesh_id, ended), *self._keys_without_backup()]
             case m.SetStateAside():
@@ -219,9 +236,32 @@ class StoreActor(Actor[Inbox, Outbox]):
         return [m.Saved(mesh, request_id)]
 
     def _save_mesh(self, mesh: StoredMesh, forget_root: bool) -> None:
+        if mesh.id in self._rejoining:
+            self._delete_dormant_mesh(mesh.id)
         if forget_root:
             self.disk.forget_root(mesh.id)
         self.disk.save_mesh(mesh)
+
+    def _delete_dormant_mesh(self, mesh: str) -> None:
+        # If the disk takes no writes, the join has to fail before anything is deleted.
+        with suppress_codes("mesh-unknown"):
+            self.disk.save_dormancy(mesh, self._rejoining[mesh])
+        del self._rejoining[mesh]
+        self._pending_by_mesh.pop(mesh, None)
+        keys_folder = self.disk.forget_mesh(mesh)
+        self.emit([m.DormantMeshReplaced(mesh, str(keys_folder or ""))])
+
+    def _save_dormancy(self, mesh: str, dormancy: Dormancy | None, ended: EndedMesh | None = None) -> list[Outbox]:
+        try:
+            self.disk.save_dormancy(mesh, dormancy, ended)
+        except LocalError as error:
+            return [m.DiskFailed(mesh, error.problem)]
+        return []
+
+    def _wake(self, mesh: str, now: float) -> Iterable[Outbox]:
+        """Without the removal of the admin on disk, the mesh would start only to find itself evicted again."""
+        failures = [failure for failure in self._write_pending(now) if failure.mesh == mesh]
+        return failures or self._save_dormancy(mesh, None) or self._load(mesh, now)
 
     def _save_manifest(self, message: m.SaveManifest, now: float) -> Iterable[Outbox]:
         """If a command's reply comes with the manifest, write at once, and send the reply only if that has worked."""

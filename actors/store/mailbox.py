@@ -9,11 +9,14 @@ type Inbox = (
     | m.ForgetMesh
     | m.LoadMesh
     | m.ReadJournal
+    | m.RejoinBegun
+    | m.SaveDormancy
     | m.SaveHoursAlone
     | m.SaveManifest
     | m.SaveMesh
     | m.SaveOwn
     | m.SetStateAside
+    | m.WakeMesh
     | Direct[m.NoteBackup]
     | Direct[m.NoteExport]
     | Direct[m.TakeBackup]
@@ -22,6 +25,7 @@ type Inbox = (
 type Outbox = (
     m.DamageChanged
     | m.DiskFailed
+    | m.DormantMeshReplaced
     | m.JournalRead
     | m.KeysWithoutBackup
     | m.Loaded

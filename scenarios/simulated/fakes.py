@@ -27,6 +27,7 @@ from smeg.edges.disk.journal_table import JournalTable
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.problems import NO_TARGET_ANSWERS
 from smeg.model.storage.damage import StateDamage
+from smeg.model.storage.dormancy import Dormancy
 from smeg.model.storage.journal import JournalEntry, Past
 from smeg.model.storage.machine import MachineChange
 from smeg.model.storage.manifest import Manifest
@@ -152,6 +153,13 @@ class MemoryDisk:
         self._meshes.pop(mesh, None)
         self._documents.pop(mesh, None)
         self._manifests.pop(mesh, None)
+
+    def save_dormancy(self, mesh: str, dormancy: Dormancy | None, ended: EndedMesh | None = None) -> None:
+        self._check_not_full()
+        self._meshes[mesh] = replace(self._meshes[mesh], dormancy=dormancy)
+        if ended is not None or dormancy is None:
+            others = (each for each in self._ended if each.mesh != mesh)
+            self._ended = (*others, *filter(None, [ended]))
 
     def set_aside(self) -> Path:
         self.lose_journal()

@@ -17,11 +17,11 @@ import click
 from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.commands.declaration import Call, Fields
 from smeg.commands.members import MEMBERS, MemberList
-from smeg.commands.meshes import LIST_MESHES, MeshRow
+from smeg.commands.meshes import DORMANT_MESHES, LIST_MESHES, MeshRow
 from smeg.commands.node import STATUS
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.edges.system.argument_types import parse_argument
-from smeg.errors import LocalError, SmegError
+from smeg.errors import LocalError, SmegError, suppress_codes
 from smeg.problems.members import EVICTED, REPLACED_BY_RESTORE
 from smeg.util import notation
 from smeg.util.dns_labels import LABEL_RULE, label
@@ -302,6 +302,24 @@ def mesh_argument[F: Callable[..., Any]](
             return command(*args, mesh=mesh, **kwargs)
 
     return cast("F", click.argument("mesh", cls=MeshArgument, type=MESH, required=False)(with_mesh))
+
+
+def mesh_or_dormant_argument[F: Callable[..., Any]](command: F) -> F:
+    """Like `mesh_argument`. On a node that is in no mesh, MESH defaults to the one from which it was evicted."""
+    return mesh_argument(command, _default_or_dormant_mesh)
+
+
+def _default_or_dormant_mesh(settings: CliSettings, values: Mapping[str, Any]) -> str:
+    meshes = settings.ask(LIST_MESHES({}))["meshes"]
+    names: list[str] = []
+    if not meshes:
+        with suppress_codes("unknown-command"):  # The daemon may be older than this command.
+            names = sorted(each["name"] for each in settings.ask(DORMANT_MESHES({}))["meshes"])
+    if len(names) > 1:
+        raise click.UsageError(f"this node was evicted from {len(names)} meshes; choose one of {', '.join(names)}")
+    mesh = names[0] if names else only_mesh_of(settings, meshes)
+    settings.has_one_mesh = True
+    return mesh
 
 
 def mesh_labels(meshes: Sequence[MeshRow]) -> list[str]:

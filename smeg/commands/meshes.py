@@ -64,6 +64,21 @@ LIST_MESHES = Command(
 )  # fmt: skip
 
 
+class DormantMesh(MeshName):
+    until: int
+    """When its keys are deleted, in seconds since 1970."""
+
+
+class DormantMeshList(TypedDict):
+    meshes: list[DormantMesh]
+
+
+DORMANT_MESHES = Command(
+    "dormant-meshes", NoArguments, DormantMeshList,
+    "The meshes from which this node was evicted, and to which it returns if that is undone.", actor="node",
+)  # fmt: skip
+
+
 class NewMeshRequest(TypedDict):
     name: str
 

@@ -32,6 +32,12 @@ class StoreChanges(Struct):
     """Whether the record of an already garbage-collected member was refused (`garbage_collection.py`)."""
 
     @property
+    def documents(self) -> tuple[bytes, ...]:
+        """The raw documents to save, certificates first."""
+        statements = (statement for of_node in self.changed.values() for statement in of_node)
+        return (*self.certificates, *(each.raw for each in (*statements, *self.annexes)))
+
+    @property
     def are_urgent(self) -> bool:
         """Whether an admin has signed more than a routine list of members (`Confirmation`), such as an eviction."""
         documents = (document for of_node in self.changed.values() for document in of_node)

@@ -59,6 +59,8 @@ class AddressBook:
         """By mesh and CURVE key: the endpoint from a short code at which the member replied."""
         self._reflectors: dict[str, set[bytes]] = {}
         """By mesh, while no members are known: the keys that were asked to mirror a duplicate-identity challenge."""
+        self.called: Container[tuple[str, bytes]] = ()
+        """The meshes and keys of the calls that are under way (`m.Call`). The owner of the address book sets this."""
         self.curves = MemberCurveKeys(self._members)
         self.is_on_link: Callable[[str], bool] = lambda host: False
         """Whether an address is in a directly connected subnet. The owner of the address book sets this."""
@@ -161,8 +163,10 @@ class AddressBook:
         return tuple(dict.fromkeys(endpoints))
 
     def _gossip_endpoints(self, mesh: str, member: Member) -> tuple[Endpoint, ...]:
-        code_endpoint = self._code_endpoints.get(mesh, {}).get(member.certified.curve)
-        return gossip_endpoints(code_endpoint, member.record.gossip)
+        return self.with_code_endpoint(mesh, member.certified.curve, member.record.gossip)
+
+    def with_code_endpoint(self, mesh: str, curve: bytes, published: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
+        return gossip_endpoints(self._code_endpoints.get(mesh, {}).get(curve), published)
 
     def peers(self, but: NodeKey) -> Iterator[bytes]:
         """The CURVE keys of all peers, except the node `but`."""
@@ -222,6 +226,8 @@ class AddressBook:
         return m.Received(mesh, channel, sender, curve, payload)
 
     def _may_non_member_send(self, curve: bytes, mesh: str, channel: Channel) -> bool:
+        if channel is Channel.MEMBERSHIP and (mesh, curve) in self.called:
+            return True
         if channel in RESPONSE_CHANNELS:
             was_dialled = (mesh, curve) in self._dialled
             is_trusted = (mesh, curve) not in self._untrusted

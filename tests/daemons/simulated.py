@@ -49,3 +49,8 @@ def cut(made: World, one: Iterable[Host], other: Iterable[Host]) -> None:
 
 def problems(host: Host) -> list[str]:
     return [problem["code"] for problem in host.dashboard.status(None, 0.0)["problems"]]
+
+
+def is_dormant(host: Host) -> bool:
+    """Whether the host keeps a mesh on its disk from which it was evicted."""
+    return any(mesh.dormancy is not None for mesh in host.disk._meshes.values())

@@ -7,7 +7,7 @@ from actors.wireguard_device.actor import WireGuardDeviceActor
 from smeg import messages as m
 from smeg.errors import LocalError
 from smeg.util.replacing import replace
-from tests.daemons.simulated import HB, core, problems, world
+from tests.daemons.simulated import HB, core, is_dormant, problems, world
 from tests.helpers.established_mesh import EstablishedMesh
 
 
@@ -19,7 +19,7 @@ def test_a_node_that_was_evicted_while_it_was_down_ends_its_mesh_when_it_hears_o
     made.hosts[0].ask("evict", mesh="demo", node=evicted.name)
     made.run(5.0)
     evicted.start()
-    assert made.run(30.0, lambda: not evicted.disk._meshes)
+    assert made.run(30.0, lambda: is_dormant(evicted))
     assert evicted.dashboard.list_meshes() == {"meshes": []}
 
 
@@ -31,7 +31,7 @@ def test_an_evicted_node_says_why_at_once_although_its_actors_end_slowly(monkeyp
     monkeypatch.setattr(WireGuardDeviceActor, "end", lambda self: None)
     admin.ask("evict", mesh="demo", node=evicted.name)
     assert made.run(10.0, lambda: evicted.dashboard.list_meshes() == {"meshes": []})
-    assert evicted.disk._meshes, "the mesh is still ending"
+    assert not is_dormant(evicted), "the mesh is still ending"
     assert "evicted" in problems(evicted)
 
 
@@ -44,7 +44,7 @@ def test_an_evicted_node_says_why_it_is_in_no_mesh_until_it_enters_one() -> None
     evicted.ask("join-mesh", token=old)
     made.run(2.0)
     admin.ask("evict", mesh="demo", node=evicted.name)
-    assert made.run(10.0, lambda: not evicted.disk._meshes)
+    assert made.run(10.0, lambda: is_dormant(evicted))
     (ended,) = evicted.disk._ended
     for days in (0, 30):
         evicted.crash()
@@ -68,7 +68,7 @@ def test_an_evicted_node_comes_back_with_each_new_token_although_its_clock_is_se
     for _ in range(9):
         evicted.runtime.wall_error -= 10.0
         admin.ask("evict", mesh="demo", node=evicted.name)
-        assert made.run(10.0, lambda: not evicted.disk._meshes)
+        assert made.run(10.0, lambda: is_dormant(evicted))
         evicted.ask("join-mesh", token=admin.ask("invite", mesh="demo")["token"])
         assert evicted.name in admin.members("demo")
 

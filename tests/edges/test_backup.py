@@ -33,6 +33,7 @@ from smeg.messages import Loaded
 from smeg.model.routes.exit_choice import ExitExceptions, ExitOverride
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
+from smeg.model.storage.dormancy import Dormancy
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh
 from smeg.util.replacing import replace
@@ -140,6 +141,24 @@ def test_an_archive_with_a_foreign_file_is_refused(tmp_path: Path, name: str) ->
         tar.addfile(tarfile.TarInfo(name))
     with pytest.raises(LocalError, match="unexpected files"):
         restore_archive(tmp_path / "new", backed_up(tmp_path / "old") + planted.getvalue())
+
+
+def test_a_dormant_mesh_is_restored_as_dormant_and_is_in_the_way_of_no_restore(tmp_path: Path) -> None:
+    folder, dormancy = tmp_path / "evicted", Dormancy(WALL, hours=3)
+    backed_up(folder)
+    with closing(Store(folder, os.urandom)) as store:
+        (mesh,) = store.load().meshes
+        store.save_dormancy(mesh.id, dormancy)
+        assert store.unbacked_meshes() == set()
+        archive = archive_of(store)
+    (tmp_path / "new").mkdir(mode=0o700)
+    assert restore_archive(tmp_path / "new", archive) == ((), [])
+    (restored,) = load(tmp_path / "new").meshes
+    assert (restored.dormancy, restored.wireguard, restored.documents) == (dormancy, mesh.wireguard, mesh.documents)
+
+    assert restore_archive(folder, backed_up(tmp_path / "other")) == (("home",), [])
+    assert [each.dormancy for each in load(folder).meshes] == [None]
+    assert (folder / "copy-1" / "meshes" / mesh.id / "root.key").exists()
 
 
 def test_a_backup_is_restored_beside_the_keys_of_meshes_that_were_left(tmp_path: Path) -> None:

@@ -261,6 +261,14 @@ def test_an_idle_connection_is_closed_and_one_that_is_used_is_not(outside: Outsi
     assert client.deadline is None
 
 
+@pytest.mark.slow
+def test_an_unused_connection_that_the_server_keeps_cutting_is_given_up(outside: Outside) -> None:
+    server = outside.node(Limits(non_member_lifetime=0.1))
+    client = outside.node(Limits(idle_timeout=1.0, max_backoff_if_accepted=0.1))
+    client.transport.dial(server.key, (Endpoint(HOST, server.transport.port),), time.monotonic())
+    assert until(lambda: client.count("dialled") == 0, server, client)
+
+
 def test_an_unreachable_key_is_no_longer_dialled_when_nothing_asks_for_it(outside: Outside) -> None:
     client = outside.node(Limits(idle_timeout=0.5, min_backoff=0.02, max_backoff=0.1))
     client.transport.dial(KEY, (Endpoint(HOST, free_port()),), time.monotonic())

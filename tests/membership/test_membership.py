@@ -5,8 +5,7 @@ from random import Random
 
 import pytest
 
-from actors.membership import core as membership
-from actors.membership import repair_sessions
+from actors.membership import loading, repair_sessions
 from actors.membership.core import Membership
 from actors.membership.state_transfer import PartHeader
 from smeg import messages as m
@@ -80,7 +79,7 @@ def test_an_expired_record_is_announced_and_adds_no_member() -> None:
 
 @pytest.mark.parametrize("at_once", [1, 7, 512])
 def test_stored_documents_count_in_any_order_and_batch_size(at_once: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(membership, "LOAD_BATCH", at_once)
+    monkeypatch.setattr(loading, "LOAD_BATCH", at_once)
     whole = core(reverse=False)
     assert core(reverse=True).store.replica == whole.store.replica
     assert len(whole.store.roster.members) == 12

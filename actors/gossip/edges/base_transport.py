@@ -151,6 +151,14 @@ class BaseTransport(ABC):
         """The keys that this node is connected to or dialling."""
         return tuple(self._dialler)
 
+    def has_outbound(self, curve: bytes) -> bool:
+        """Whether a connection that this node has dialled is established. `send` then uses that one."""
+        return self._dialler.link(curve) is not None
+
+    def hang_up(self, curve: bytes) -> None:
+        """Stop dialling `curve`, and close the outbound connection."""
+        self._dialler.hang_up(curve)
+
     def update_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         self._dialler.update_endpoints(curve, endpoints, now)
 

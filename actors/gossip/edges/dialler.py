@@ -87,6 +87,14 @@ class Dialler:
             self._connect(target, first or target.next_endpoint, now, is_redial=first is not None)
         return target.endpoints
 
+    def hang_up(self, curve: bytes) -> None:
+        target = self._targets.pop(curve, None)
+        if target is None:
+            return
+        if attempt := target.established:
+            self._events.append(ClosedIdle(curve, attempt.endpoint))
+        self._disconnect(target)
+
     def update_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Update the endpoints of `curve`, and reconnect if its connection leads to none of them."""
         target = self._add_or_update_target(curve, endpoints, now)
@@ -323,7 +331,9 @@ class Dialler:
         lifetime = now - (attempt.answered_at or now)
         if lifetime >= self._limits.stable_after:
             target.failures = 0
-        target.wanted_at = now
+        # A server cuts a non-member's connection before it counts as idle. An unused one must not be renewed for ever.
+        if attempt.used_at != attempt.answered_at:
+            target.wanted_at = now
         self._end_and_back_off(target, attempt.is_redial, Disconnected(target.curve, attempt.endpoint), now)
 
     def _disconnect(self, target: Target) -> None:

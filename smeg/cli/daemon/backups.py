@@ -171,9 +171,10 @@ def _map_users(excepted: tuple[int, ...], origin: Origin) -> tuple[dict[int, int
 def _restore(folder: Path, archive: bytes, replace: bool, user_ids: Mapping[int, int]) -> _Restored:
     """Unpack a backup."""
     moved: list[Path] = []  # `restore_archive` calls the lambda only if there are meshes to move.
-    make_room = (lambda: moved.append(set_aside(folder))) if replace else None
     with closing(_lock(folder)):
-        names, damaged = restore_archive(folder, archive, make_room, user_ids)
+        if not replace:
+            refuse_meshes(folder)
+        names, damaged = restore_archive(folder, archive, lambda: moved.append(set_aside(folder)), user_ids)
     return _Restored(names, damaged, str(moved[0]) if moved else None)
 
 

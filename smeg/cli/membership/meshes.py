@@ -6,7 +6,7 @@ import click
 
 from smeg.cli.membership.removal_warnings import warn_of_losses, yes_option
 from smeg.cli.output import Cell, Row, labelled_fields, short_id, show_fields, show_rows
-from smeg.cli.parameters import mesh_argument
+from smeg.cli.parameters import mesh_argument, mesh_or_dormant_argument
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.ipv4 import own_ipv4
@@ -36,7 +36,7 @@ def show_meshes(result: MeshList) -> None:
 
 
 @click.command("leave-mesh")
-@mesh_argument
+@mesh_or_dormant_argument
 @yes_option
 @with_settings
 def leave_mesh(settings: CliSettings, mesh: str, yes: bool) -> None:

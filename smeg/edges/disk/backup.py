@@ -16,6 +16,7 @@ import tarfile
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
+from functools import partial
 from pathlib import Path
 from shutil import rmtree
 from typing import NamedTuple
@@ -27,6 +28,7 @@ from smeg.documents.verifier import Verifier
 from smeg.edges.disk import loader, state_files
 from smeg.edges.disk.backup_check import BackupCheck
 from smeg.edges.disk.bridge_file import load_bridged, marker_path
+from smeg.edges.disk.copied_state import set_aside
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
 from smeg.edges.disk.ended_meshes import clear_ended_meshes
 from smeg.edges.disk.exit_override import map_excepted_users, parse_exit_override
@@ -135,8 +137,8 @@ def excepted_users_in(archive: bytes) -> tuple[int, ...]:
 
 
 def refuse_meshes(folder: Path) -> None:
-    """Raises `LocalError` (`has-meshes`) if a restore would have to move meshes away."""
-    if _has_meshes(folder):
+    """Raises `LocalError` (`has-meshes`) if a restore would have to move meshes away that are not dormant."""
+    if any(not MeshFolder(path).is_dormant() for path in _mesh_folders(folder)):
         hint = (
             "if they are not needed, leave each with `smeg-cli leave-mesh` while smeg-node runs; or add --replace, "
             "which sets them aside; or give a configuration with another stateDir (--config)"
@@ -144,8 +146,8 @@ def refuse_meshes(folder: Path) -> None:
         raise LocalError("has-meshes", f"there are already meshes in {folder}", hint)
 
 
-def _has_meshes(folder: Path) -> bool:
-    return any(not is_folder_of_left_mesh(file.parent.name) for file in (folder / MESHES).glob("*/*"))
+def _mesh_folders(folder: Path) -> set[Path]:
+    return {file.parent for file in (folder / MESHES).glob("*/*") if not is_folder_of_left_mesh(file.parent.name)}
 
 
 def restore_archive(
@@ -162,6 +164,7 @@ def restore_archive(
     The caller must hold the folder's lock. Raises `LocalError`: `has-meshes`, `backup-damaged`, `store-failed`."""
     if make_room is None:
         refuse_meshes(folder)
+        make_room = partial(set_aside, folder)  # For dormant meshes.
     staged = folder / STAGING_FOLDER
     with store_errors(f"restore the state in {folder}"):
         _remove_folder(staged)
@@ -176,7 +179,7 @@ def restore_archive(
                 # If the backup lacks a key, the one that this folder has now must not take its place.
                 (staged / key.name).touch(PRIVATE_FILE)
             map_excepted_users(staged, user_ids or {})
-            if make_room is not None and _has_meshes(folder):
+            if _mesh_folders(folder):
                 if damaged and not check.usable_meshes:
                     message = f"no mesh in the backup can run, so nothing was replaced: {damaged[0]['message']}"
                     raise LocalError("backup-damaged", message, "use another one")
@@ -188,7 +191,7 @@ def restore_archive(
             raise
         sync_folder(folder)
     finish_restore(folder)
-    return Restored(tuple(mesh.name for mesh in check.usable_meshes), damaged)
+    return Restored(tuple(mesh.name for mesh in check.usable_meshes if mesh.dormancy is None), damaged)
 
 
 def _moved(damaged: DamagedFile, old: Path, new: Path) -> DamagedFile:

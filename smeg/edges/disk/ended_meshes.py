@@ -41,8 +41,19 @@ def add_ended_mesh(folder: Path, ended: EndedMesh) -> None:
     """Record a mesh. Raises `LocalError` (`store-failed`)."""
     recorded, _ = load_ended_meshes(folder)
     others = [other for other in recorded if other.mesh != ended.mesh]
-    kept = [*others, ended][-MAX_ENDED_MESHES:]
-    rows = [_Row(each.mesh, each.at, each.problem.code, each.problem.message, each.problem.hint) for each in kept]
+    _save(folder, [*others, ended][-MAX_ENDED_MESHES:])
+
+
+def remove_ended_mesh(folder: Path, mesh: str) -> None:
+    """Raises `LocalError` (`store-failed`)."""
+    recorded, _ = load_ended_meshes(folder)
+    others = [other for other in recorded if other.mesh != mesh]
+    if len(others) < len(recorded):
+        _save(folder, others)
+
+
+def _save(folder: Path, meshes: list[EndedMesh]) -> None:
+    rows = [_Row(each.mesh, each.at, each.problem.code, each.problem.message, each.problem.hint) for each in meshes]
     save(folder, ENDED, _parse, msgspec.json.encode(_Contents(rows)))
 
 

@@ -15,6 +15,7 @@ import msgspec
 import orjson
 from msgspec import Meta, Struct
 
+from smeg.documents.certificates import MAX_TIME
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key, x25519_public
 from smeg.documents.profile import read_profile
@@ -22,6 +23,7 @@ from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
 from smeg.model.devices.device_list import Device, read_devices, with_unlisted
 from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
+from smeg.model.storage.dormancy import Dormancy
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import MAX_INTERFACE_NAME
 from smeg.problems.daemon import MESH_FORMAT_TOO_NEW
@@ -120,6 +122,11 @@ class _Restored(_Object, frozen=True):
     stale: bool
 
 
+class _Dormant(_Object, frozen=True):
+    since: Annotated[int, Meta(ge=0, le=MAX_TIME)]
+    hours: Annotated[int, Meta(ge=0)]
+
+
 class Description(_Version, frozen=True):
     """The layout of `mesh.json`. `StoredMesh` explains the fields."""
 
@@ -143,6 +150,7 @@ class Description(_Version, frozen=True):
     expired_devices: _Bytes = ""
     recent_rules: list[str] = msgspec.field(default_factory=list)
     known_at: _Endpoints = msgspec.field(default_factory=list)
+    dormant: _Dormant | None = None
 
     def public_keys(self) -> dict[str, bytes]:
         """The public keys of the key files, by stem."""
@@ -186,6 +194,7 @@ class Description(_Version, frozen=True):
             expired_devices=_unpack(_EXPIRY, self.expired_devices, "expired devices"),
             recent_rules=tuple(map(from_base64, self.recent_rules)),
             known_at=tuple(each.to_endpoint() for each in self.known_at),
+            dormancy=Dormancy(self.dormant.since, self.dormant.hours) if self.dormant is not None else None,
         )
 
 
@@ -214,6 +223,7 @@ def _describe(mesh: StoredMesh, public_keys: Mapping[str, bytes]) -> Description
         expired_devices=_pack(_EXPIRY, mesh.expired_devices),
         recent_rules=list(map(base64, mesh.recent_rules)),
         known_at=list(map(_Endpoint.of, mesh.known_at)),
+        dormant=_Dormant(mesh.dormancy.since, mesh.dormancy.hours) if mesh.dormancy is not None else None,
     )
 
 

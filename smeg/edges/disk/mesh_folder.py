@@ -67,6 +67,10 @@ class MeshFolder:
         """Whether the mesh exists: it was committed, and has not been removed since."""
         return self._description.exists() or (self.path / MANIFEST).exists()
 
+    def is_dormant(self) -> bool:
+        description, _ = self._load_description()
+        return description is not None and description.dormant is not None
+
     def load(self) -> tuple[StoredMesh | None, list[Damage]]:
         """Complete an interrupted save, and read the mesh without its documents. It is None if `mesh.json` or
         `wireguard.key` is damaged."""
@@ -148,7 +152,7 @@ class MeshFolder:
         """Whether this mesh has a root or admin key that is nowhere else. If the root key was exported, the admin key
         is not needed, because the root key can make others."""
         has_copy = any((self.path / name).exists() for name in (BACKED_UP, EXPORTED))
-        return self.is_mesh() and bool(self._signing_key_files()) and not has_copy
+        return self.is_mesh() and bool(self._signing_key_files()) and not has_copy and not self.is_dormant()
 
     def has_unexported_root(self) -> bool:
         return self.is_mesh() and (self.path / files.ROOT_KEY.name).exists() and not (self.path / EXPORTED).exists()

@@ -28,7 +28,7 @@ from smeg.edges.disk.backup import finish_restore, write_archive
 from smeg.edges.disk.copied_state import set_aside
 from smeg.edges.disk.damage_log import DamageLog
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
-from smeg.edges.disk.ended_meshes import add_ended_mesh, clear_ended_meshes, load_ended_meshes
+from smeg.edges.disk.ended_meshes import add_ended_mesh, clear_ended_meshes, load_ended_meshes, remove_ended_mesh
 from smeg.edges.disk.files import clear_temporaries, ensure_private_folder, store_errors
 from smeg.edges.disk.last_host import is_last_host, record_host
 from smeg.edges.disk.loader import unreadable
@@ -42,6 +42,7 @@ from smeg.edges.disk.symlinks import refuse_links
 from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.messages import Loaded
 from smeg.model.storage.damage import Damage, Fault, StateDamage
+from smeg.model.storage.dormancy import Dormancy
 from smeg.model.storage.journal import JournalEntry, Past
 from smeg.model.storage.machine import MachineChange
 from smeg.model.storage.manifest import Manifest
@@ -306,6 +307,21 @@ class Store:
             kept = folder.retire()
         self._documents.replace_all(mesh, ())
         return kept
+
+    def save_dormancy(self, mesh: str, dormancy: Dormancy | None, ended: EndedMesh | None = None) -> None:
+        """Mark a mesh as dormant, or with None as running. `ended` is as for `forget_mesh`. Raises `LocalError`:
+        `mesh-unknown`, or the problem of a damaged file."""
+        folder = self._require_mesh(mesh)
+        if ended is not None:
+            with suppress(LocalError):  # The notice follows from the dormancy, too.
+                add_ended_mesh(self._folder, ended)
+        known = self._known.get(mesh) or self.load_mesh(mesh)
+        changed = replace(known, dormancy=dormancy)
+        with store_errors(f"save mesh {mesh} in {folder.path}"):
+            if dormancy is None:
+                remove_ended_mesh(self._folder, mesh)
+            folder.commit(folder.describe(changed))
+        self._mark_loaded(changed)
 
     def set_aside(self) -> Path:
         """Move the keys and meshes to a new folder, and return its path. Then only `close` may be called."""

@@ -7,10 +7,14 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from smeg.documents.keys import NodeKey
 from smeg.documents.token_summary import TokenSummary
 from smeg.errors import LocalError
 from smeg.model.membership.delivery import Undelivered
 from smeg.problems.daemon import DOCUMENTS_LOST, STATE_FILE_DAMAGED
+
+type EvictionTimes = tuple[tuple[NodeKey, int], ...]
+"""Evicted or orphaned peers, and when this node saw each go, in seconds since 1970."""
 
 
 class Topic(StrEnum):
@@ -52,6 +56,7 @@ class Manifest(Struct, frozen=True, rename="camel"):
     """Whether `was_damaged` is set only because the former manifest could not be read. It may have recorded a loss."""
     undelivered: tuple[Undelivered, ...] = ()
     """This node's changes that take access away, and that no other member has confirmed."""
+    evicted_peers: EvictionTimes = ()
 
 
 class Loss(Struct, frozen=True):

@@ -12,6 +12,7 @@ from smeg.errors import Problem
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.device_states import States
 from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
+from smeg.model.storage.dormancy import Dormancy
 from smeg.model.storage.manifest import Manifest
 
 
@@ -68,6 +69,8 @@ class StoredMesh:
     """On an admin: the last two access rules in force outside a trial, compressed. An empty value means no rules."""
     awaits_member: bool = False
     """Whether no member has answered since the last restore."""
+    dormancy: Dormancy | None = None
+    """Set while this node is evicted, and keeps the mesh in case that is undone."""
 
 
 class EndedMesh(Struct, frozen=True):

@@ -181,10 +181,10 @@ def test_a_problem_is_shown_until_it_expires_or_is_cleared() -> None:
     problems.add(damaged, DAY)
     schedule = Schedule(10.0)
     problems.act(schedule)
-    assert (problems.all(), schedule.deadline) == ((lasting, damaged), DAY)
+    assert (problems.all({}), schedule.deadline) == ([lasting, damaged], DAY)
     problems.clear("reload-failed")
     problems.act(Schedule(DAY))
-    assert problems.all() == ()
+    assert problems.all({}) == []
 
 
 @pytest.mark.slow
@@ -308,10 +308,10 @@ def test_a_failure_while_leaving_neither_stops_the_leave_nor_restarts_the_mesh(w
     assert isinstance(node, Node)
     stop_mesh = node._meshes.end_membership
 
-    def fail_and_stop(mesh: str, problem: Problem | None, now: float) -> None:
+    def fail_and_stop(*arguments: object) -> None:
         del vars(node._meshes)["end_membership"]
         fail(broken)
-        stop_mesh(mesh, problem, now)
+        stop_mesh(*arguments)
 
     vars(node._meshes)["end_membership"] = fail_and_stop
     assert world.run(STOP_TIMEOUT + 5.0, lambda: 900 in host.replies)
