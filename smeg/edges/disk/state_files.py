@@ -71,7 +71,7 @@ NODE_FILES = (
     IDENTITY_KEY := _key("identity.key", Policy.IDENTITY, "The node's Ed25519 identity.", "node"),
     CURVE_KEY := _key("curve.key", Policy.IDENTITY, "The node's key for gossip.", "node"),
     DATABASE := StateFile(
-        "state.db", Format.SQLITE, Policy.GUARD, "All signed documents.", remedy="database"),
+        "state.db", Format.SQLITE, Policy.GUARD, "All signed documents, and the journal.", remedy="database"),
     DATABASE_LOG := StateFile(
         "state.db-wal", Format.SQLITE, Policy.CACHE,
         "The write-ahead log. A change is confirmed only after it has been copied into `state.db`.", remedy="database",
