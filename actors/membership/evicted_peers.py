@@ -27,13 +27,18 @@ class EvictedPeers:
         self._store = store
         self.times = saved
         self._seen: Mapping[NodeKey, AdminDocument] | None = None
+        self._admin_changes = store.replica.admin_changes
 
     def update(self, before: Members, wall: int) -> list[NodeKey]:
-        """Compare the store with the earlier members. Returns the peers that are members again."""
+        """Compare the store with the earlier members. Returns the peers whose eviction has become void. They may
+        be orphans, if they have adopted a certificate from the same admin."""
         store = self._store
         if store.replica.admin_documents is self._seen:
             return []
         self._seen = store.replica.admin_documents
+
+        returned = [] if store.replica.admin_changes is self._admin_changes else self.not_evicted(wall)
+        self._admin_changes = store.replica.admin_changes
 
         members = store.roster.members
         times = {peer: at for peer, at in self.times if is_put_out(store, peer)}
@@ -42,9 +47,11 @@ class EvictedPeers:
             if is_put_out(store, peer):
                 times.setdefault(peer, wall)
 
-        returned = [peer for peer, _ in self.times if peer in members]
         self.times = tuple(sorted(times.items()))
         return returned
+
+    def not_evicted(self, wall: int) -> list[NodeKey]:
+        return [peer for peer in self.ages(wall) if not self._store.roster.is_removed(peer)]
 
     def ages(self, wall: int) -> dict[NodeKey, int]:
         """The peers that may still be dormant, with the seconds since they went."""

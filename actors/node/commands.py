@@ -42,6 +42,7 @@ from smeg.commands.meshes import (
     NewMeshRequest,
 )
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackupWrittenRequest
+from smeg.commands.recovery import RECOVER, RecoverRequest
 from smeg.commands.rules import RULES_APPLY, ApplyRulesRequest
 from smeg.commands.values import InAnyMesh, InMesh, NoArguments
 from smeg.config.accepted_domains import mesh_zones, parse_domain
@@ -166,6 +167,13 @@ def _leave_mesh(context: CommandContext, arguments: InMesh) -> list[Outbox]:
     context.configured_join.on_leave_requested(entry.stored.id)
     context.supervisor.tell((ActorKind.MESH, entry.stored.id), context.request)
     return []
+
+
+@handles(RECOVER)
+def _recover(context: CommandContext, arguments: RecoverRequest) -> list[Outbox]:
+    if dormant := context.dormant.find(arguments["mesh"]):
+        return context.dormant.forward(dormant, context.request)
+    return context.to_mesh()
 
 
 @handles(RULES_APPLY)

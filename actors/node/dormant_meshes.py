@@ -24,6 +24,7 @@ from smeg.model.storage.dormancy import HOUR
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.problems.members import ADMIN_KEYS_LEFT_BEHIND
 from smeg.util.dns_labels import label_or_text
+from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 
 
@@ -65,10 +66,20 @@ class DormantMeshes:
         entry.set_goal(DormantGoal.DELETE)
         entry.request_id = request_id
 
-    def undone(self, mesh: str) -> None:
-        entry = self._entries.get(mesh)
-        if entry is not None and entry.goal is DormantGoal.WAIT:
-            entry.set_goal(DormantGoal.WAKE)
+    def forward(self, entry: DormantEntry, request: m.Request) -> list[Outbox]:
+        """Raises `LocalError`."""
+        self._meshes.check_not_paused()
+        unanswered = Problem("mesh-not-ready", f"{entry.name} is starting or stopping", "try again soon")
+        return self._supervisor.forward(_slot(entry.mesh), request, unanswered)
+
+    def undone(self, undone: m.EvictionUndone) -> None:
+        entry = self._entries.get(undone.mesh)
+        if entry is None or entry.goal is not DormantGoal.WAIT:
+            return
+        entry.set_goal(DormantGoal.WAKE)
+        entry.undone = undone
+        if (reply := _held_reply(entry)) is not None:
+            self._supervisor.take_over(_slot(entry.mesh), reply.request_id)
 
     def make_way(self, mesh: str, now: float) -> bool:
         """Stop the actor for a join. Returns whether the join may begin; otherwise ask again before the next `act`."""
@@ -81,39 +92,42 @@ class DormantMeshes:
         entry.awaits_store = False
         return self._supervisor.have_ended([_slot(mesh)])
 
-    def loaded(self, stored: StoredMesh, now: float) -> bool:
-        """Handle a mesh that the Store actor has read. Returns whether it was a dormant one."""
+    def loaded(self, stored: StoredMesh) -> list[Outbox]:
+        """The Store actor has read a mesh that has an entry here."""
         mesh = stored.id
-        if mesh in self._meshes:
-            return False
-        entry = self._entries.get(mesh)
-        if entry is None:
-            if stored.dormancy is not None:  # It was damaged when the daemon started.
-                self.add_saved(stored, now)
-            return stored.dormancy is not None
+        entry = self._entries[mesh]
         if not entry.awaits_store or not self._supervisor.have_ended([_slot(mesh)]):
-            return True
+            return []
 
         if entry.goal is DormantGoal.WAKE and stored.dormancy is None:
+            assert entry.undone is not None
             self._runtime.log("info", "the eviction was undone", mesh=entry.name)
             self._drop(mesh)
             self._problems.clear_ended_mesh(mesh)
-            self._meshes.wake(stored)
-        elif entry.goal is DormantGoal.WAIT:
+            self._meshes.wake(stored, entry.undone.recovery)
+            return [*entry.undone.calls]
+        if entry.goal is DormantGoal.WAIT:
             entry.awaits_store = False
             if self._meshes.pause_reason is None:
                 self._supervisor.start(self._factory.make_dormant_actor(stored, entry.dormancy))
-        return True
+        return []
 
-    def disk_failed(self, mesh: str, problem: Problem, now: float) -> None:
+    def disk_failed(self, mesh: str, problem: Problem, now: float) -> list[Outbox]:
         entry = self._entries.get(mesh)
         if entry is None or entry.goal is DormantGoal.DELETE:
-            return
+            return []
         if problem.code == "mesh-unknown":  # The user has deleted its folder.
             entry.set_goal(DormantGoal.DELETE)
         elif entry.awaits_store:
             entry.awaits_store = False
             entry.retry_at = now + LOAD_RETRY_SECONDS
+
+        reply = _held_reply(entry)
+        if reply is None:
+            return []
+        # Only the first reply to a request reaches the client.
+        hint = f"{problem.hint}; smeg-node then completes this by itself"
+        return [m.Reply(reply.request_id, problem=replace(problem, hint=hint))]
 
     def deleted(self, mesh: str, keys_folder: str) -> list[Outbox]:
         entry = self._entries.get(mesh)
@@ -190,6 +204,12 @@ class DormantMeshes:
         if keys_folder:
             message = f"this node was evicted from {entry.name}, but its root and admin keys are still in {keys_folder}"
             self._problems.add(ADMIN_KEYS_LEFT_BEHIND.problem(message))
+
+
+def _held_reply(entry: DormantEntry) -> m.Reply | None:
+    """That of the `recover` which is waking the mesh."""
+    recovery = entry.undone.recovery if entry.undone is not None else None
+    return recovery.answer if recovery is not None else None
 
 
 def _slot(mesh: str) -> Slot:

@@ -37,7 +37,8 @@ type Inbox = (
     | Direct[m.Tick]
 )
 type Outbox = (
-    m.DocumentsLost
+    m.Call
+    | m.DocumentsLost
     | m.DomainsAccepted
     | m.DuplicatePaused
     | m.DuplicateWasRestored
@@ -47,6 +48,7 @@ type Outbox = (
     | m.LoadMesh
     | m.MeshAnnounced
     | m.MeshStopped
+    | m.Publish
     | m.Reconfigured
     | m.RejoinBegun
     | m.Reply

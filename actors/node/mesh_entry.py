@@ -103,6 +103,8 @@ class MeshEntry(Struct):
     """The record of `problem` that the Store saves for `status`. None if the mesh was never established."""
     dormancy: Dormancy | None = None
     """Set if the Store is to keep the mesh that has ended."""
+    recovery: m.Publish | None = None
+    """Set if `recover` has woken the mesh, until it is up."""
     retry_at: float = 0.0
     """The earliest time to read the mesh again, while `is_waiting_to_load`."""
 
@@ -201,6 +203,7 @@ class DormantEntry(Struct):
     retry_at: float = 0.0
     request_id: int | None = None
     """Of `leave-mesh`."""
+    undone: m.EvictionUndone | None = None
 
     def set_goal(self, goal: DormantGoal) -> None:
         self.goal = goal
@@ -210,4 +213,4 @@ class DormantEntry(Struct):
     @property
     def hint(self) -> str:
         """Replaces the hint of `evicted`."""
-        return EVICTED.hint("dormant", until=f"{utc_time(self.dormancy.until):%Y-%m-%d}", mesh=self.name)
+        return EVICTED.hint("dormant", until=f"{utc_time(self.dormancy.until):%Y-%m-%d}")

@@ -69,7 +69,7 @@ class Meshes(dict[str, MeshEntry]):
     def find_running(self, text: str) -> MeshEntry:
         """The mesh with this name or id. Raises `LocalError`, also while the mesh starts, restarts or stops."""
         entry = find_mesh(self.names(), text, self)
-        self._check_not_paused()
+        self.check_not_paused()
         if entry.progress is not MeshProgress.STARTED or entry.is_ending:
             raise LocalError("mesh-not-ready", f"{entry.stored.name} is starting or stopping", "try again soon")
         if entry.is_waiting_or_loading:
@@ -108,12 +108,12 @@ class Meshes(dict[str, MeshEntry]):
         stored = StoredMesh(token.mesh, token.name, token.admin.root, _NO_INTERFACE, _NO_PORT, wireguard, admission=())
         return self._add(MeshEntry(stored, MeshProgress.JOINING, token, request_ids=[*request_ids]))
 
-    def _check_not_paused(self) -> None:
+    def check_not_paused(self) -> None:
         if (reason := self.pause_reason) is not None:
             raise LocalError(reason.code, reason.message, reason.hint)
 
     def _check_may_add(self) -> None:
-        self._check_not_paused()
+        self.check_not_paused()
         if (problem := self.damage.node_key_problem) is not None:
             raise LocalError(problem.code, problem.message, problem.hint)
         if len(self) >= MAX_MESHES:
@@ -175,7 +175,8 @@ class Meshes(dict[str, MeshEntry]):
         entry.is_ephemeral = started.ephemeral
         mesh = MeshName(name=started.name, id=started.mesh)
         response = JoinedMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
-        return entry.answer_requests(response)
+        recovery, entry.recovery = entry.recovery, None
+        return [*entry.answer_requests(response), *filter(None, [recovery])]
 
     def actor_failed(self, slot: Slot, problem: Problem, now: float) -> list[Outbox]:
         """Restart the mesh of this actor. A mesh that was being created or joined ends instead."""
@@ -238,9 +239,10 @@ class Meshes(dict[str, MeshEntry]):
             entry.advance(MeshEvent.RESUME)
             self.start(entry)
 
-    def wake(self, stored: StoredMesh) -> None:
+    def wake(self, stored: StoredMesh, recovery: m.Publish | None) -> None:
         """Start a mesh that was dormant."""
         self._add_loading(stored)
+        self[stored.id].recovery = recovery
         self.loaded(stored)
 
     def _add_loading(self, stored: StoredMesh) -> None:

@@ -134,6 +134,12 @@ class Supervisor:
         self.tell(slot, request)
         return []
 
+    def take_over(self, slot: Slot, request_id: int) -> None:
+        """Another actor will answer this forwarded request, so the exit of the one in `slot` must not fail it."""
+        replies = self._children[slot].fallback_replies
+        for reply in [each for each in replies if each.request_id == request_id]:
+            replies.remove(reply)
+
     def release(self, slots: Collection[Slot]) -> None:
         """Tell these actors to remove their external state. Actors that are stopping are skipped."""
         for slot in [slot for slot in self.running() if slot in slots]:

@@ -168,7 +168,7 @@ def test_a_client_that_the_eviction_of_its_peer_has_orphaned_returns():
 
 
 def test_a_node_that_was_forgotten_after_the_undo_returns():
-    world = Theft()
+    world = Theft(peers=0, clients=1)
     (victim,) = world.others
     world.evict(victim)
     victim.crash()

@@ -8,7 +8,7 @@ import click
 from smeg.cli.access.history import sentence
 from smeg.cli.access.recovery_code import ask_for_code
 from smeg.cli.output import confirm, local_time, name_and_id, print_message, sanitise
-from smeg.cli.parameters import NODE, Duration, mesh_argument
+from smeg.cli.parameters import NODE, Duration, mesh_or_dormant_argument
 from smeg.cli.program import report, report_with_hint, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.argument_limits import JOURNAL_SECONDS
@@ -22,7 +22,7 @@ _MAX_SHOWN_CHANGES = 30
 
 
 @click.command()
-@mesh_argument
+@mesh_or_dormant_argument
 @click.argument("node", type=NODE)
 @click.option("--since", type=Duration(JOURNAL_SECONDS), metavar="TIME",
               help="Undo what NODE has done in the last TIME, such as 2d. Go back to when you had it.")  # fmt: skip

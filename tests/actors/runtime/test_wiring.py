@@ -54,7 +54,7 @@ def test_control_gets_a_message_before_the_actor_that_answers_a_command() -> Non
         (ActorKind.RELAY, "subscribed", m.PortOpened, "device sends PortOpened, but nobody listens"),
         (ActorKind.PATHS, "subscribed", m.Channel.PATHS, "gossip sends the channel PATHS, but nobody listens"),
         (ActorKind.RELAY, "subscribed", m.Channel.PATHS, "the channel PATHS has several listeners: paths, relay"),
-        (ActorKind.MESH, "published", m.Publish, "membership listens to Publish, but nobody sends it"),
+        (ActorKind.MESH, "published", m.MayAdmit, "membership listens to MayAdmit, but nobody sends it"),
         (ActorKind.HOST, "direct", m.HostConfigured, "no inbox has the order HostConfigured"),
     ],
 )
