@@ -15,6 +15,7 @@ MORE = {
     "forget": ["--dead-for", "7d"],
     "grant": ["lyon", "--exit"],
     "ipv4": ["on"],
+    "recover": ["lyon", "--keep-changes"],
     "put-alias": ["web"],
     "put-description": ["a machine"],
     "set-service": ["http", "--port", "80"],

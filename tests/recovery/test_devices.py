@@ -65,7 +65,8 @@ def test_a_plain_undo_only_brings_back_what_is_gone_and_not_evicted():
     for seed in range(200):
         past, now = run_commands(seed)
         evicted = {each.wireguard for name, each in past.then.items() if name == "a"}
-        gone = {name: each for name, each in past.then.items() if name in "bc" and name not in now}
+        rekeyed = {each.name for each in past.later if each.what in (DeviceChange.ADDED, DeviceChange.RENEWED)}
+        gone = {name: each for name, each in past.then.items() if name in "bc" and name not in {*now, *rekeyed}}
         after = by_name(devices_after(UNDO, past, now.values(), evicted))
         assert {name: each for name, each in after.items() if name in "abc"} == {
             **{name: each for name, each in now.items() if name in "abc"},

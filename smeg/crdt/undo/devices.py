@@ -82,10 +82,12 @@ def devices_after(undo: Undoing, past: DevicePast, now: Iterable[Device], evicte
     # Somebody else's later command stays in force, even if it builds on an undone one.
     changed_by_others = {each.name for each in past.later if each not in undone}
     keys_in_use = {devices[name].wireguard for name in changed_by_others & devices.keys()}
-    for name in sorted((past.then.keys() | devices.keys()) - changed_by_others):
+    names = (past.then.keys() | devices.keys()) - changed_by_others
+    if not undo.is_recovery:
+        # An earlier key must not return unannounced when the user removes the admin's new one.
+        names -= {*devices, *(each.name for each in undone if each.what in _NEW_KEY)}
+    for name in sorted(names):
         before, current = past.then.get(name), devices.get(name)
-        if current is not None and not undo.is_recovery:
-            continue
         if before is None or before.wireguard in evicted or before.wireguard in keys_in_use:
             devices.pop(name, None)
         elif current is None or _access(current) != _access(before):
