@@ -4,6 +4,7 @@ loss, address change, full disk, corrupt state and clock skew."""
 import json
 import re
 import shutil
+from base64 import b64decode
 from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import IPv6Network
@@ -17,6 +18,8 @@ from scenarios.real.processes import read_proc
 from scenarios.real.reactor import Reactor
 from scenarios.real.service_client import ServiceProgram
 from scenarios.script.model import Group
+from smeg.documents.keys import Secret
+from smeg.edges.disk.state_files import DESCRIPTION, MESHES, ROOT_KEY
 from smeg.errors import LocalError
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 
@@ -246,6 +249,12 @@ class RealHost:
 
     def free_disk(self) -> None:
         self.host.run(["rm", "-f", f"{STATE}/filler"])
+
+    def root_key(self, mesh: str) -> Secret:
+        """The root key of a mesh that this host has created."""
+        folders = (self.host.folder / "state" / MESHES).iterdir()
+        (folder,) = (each for each in folders if json.loads((each / DESCRIPTION.name).read_text())["name"] == mesh)
+        return Secret(b64decode((folder / ROOT_KEY.name).read_text()))
 
     def corrupt(self) -> None:
         """Make the database unreadable, but keep the keys."""

@@ -85,13 +85,15 @@ class RealTestbed:
 
     def set_up(self, observer: Observer) -> None:
         self._observer = observer
-        self._commands = MeshCommands(self._script, self._nodes, self.request, observer)
         self._world = World()
         self._create_hosts(self._world, observer)
         uplink_hosts = dict.fromkeys(host.uplink_host for host in self.hosts.values())
         underlay = Underlay(self._world, uplink_hosts, self._features.netem, needs_slow_links(self._script))
         self._actions = RealActions(self.hosts, self.views, underlay)
         MeshBuilder(self._script, self.hosts, self.views, self._wait).build(self._nodes)
+        founders = self._script.founders(self._nodes)
+        root_keys = {mesh: self.hosts[founder].root_key(mesh) for mesh, founder in founders.items()}
+        self._commands = MeshCommands(self._script, self._nodes, self.request, observer, root_keys)
 
         for host in self.hosts.values():
             link = underlay.links.by_name[host.uplink_host.link]
@@ -195,7 +197,7 @@ class RealTestbed:
 
     def do(self, act: ResolvedAction) -> None:
         if isinstance(act.action, Command):
-            self._commands.do(act.action, act.hosts)
+            self._commands.do(act.action, act, self.now)
         else:
             self._actions.do(act)
 

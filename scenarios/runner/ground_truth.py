@@ -73,7 +73,11 @@ class GroundTruth:
         """Paused hosts with a pending SIGINT, and whether each restarts after it has been resumed and has stopped."""
         self.copies: dict[str, str] = {}
         """By host that runs with a cloned state directory: the original host."""
-        founders = script.founders(nodes).values()
+        self._founders = script.founders(nodes)
+        self._joined_at: dict[str, dict[str, float]] = {mesh: {} for mesh in script.meshes}
+        self._evicted_at: dict[str, dict[str, float]] = {mesh: {} for mesh in script.meshes}
+        """By mesh and host: the evictions that `recover` can undo, because the host still has its keys."""
+        founders = self._founders.values()
         self._certificate_expiry = {
             name: group.certified for name, group in self.groups.items() if group.certified and name not in founders
         }
@@ -120,8 +124,12 @@ class GroundTruth:
                 self._invites_ephemeral[self._mesh(mesh)] = ephemeral
             case a.Join(mesh=mesh):
                 self._join(self._mesh(mesh), act.hosts, now)
-            case a.Leave(mesh=mesh) | a.Evict(mesh=mesh):
+            case a.Leave(mesh=mesh):
                 self.members[self._mesh(mesh)].difference_update(act.hosts)
+            case a.Evict(mesh=mesh):
+                self._evict(self._mesh(mesh), act.hosts, now)
+            case a.Recover(mesh=mesh):
+                self._recover(self._mesh(mesh), act.hosts[0], act.since, now)
 
     def _join(self, mesh: str, hosts: tuple[str, ...], now: float) -> None:
         if self._invites_ephemeral.get(mesh):
@@ -131,7 +139,23 @@ class GroundTruth:
         self.members[mesh].update(hosts)
         for host in hosts:
             self._certificate_expiry.pop(host, None)
+            self._evicted_at[mesh].pop(host, None)
+            self._joined_at[mesh][host] = now
         self._mark_recovered(hosts, now)
+
+    def _evict(self, mesh: str, hosts: tuple[str, ...], now: float) -> None:
+        permanent_members = self.members[mesh].intersection(hosts) - self.ephemeral[mesh]
+        self._evicted_at[mesh].update(dict.fromkeys(permanent_members, now))
+        self.members[mesh].difference_update(hosts)
+
+    def _recover(self, mesh: str, new_admin: str, since: float, now: float) -> None:
+        returning = {host for host, at in self._evicted_at[mesh].items() if at > since}
+        admitted = {host for host, at in self._joined_at[mesh].items() if at > since}
+        self.members[mesh] |= returning
+        self.members[mesh] -= {*admitted, self._founders[mesh]}
+        self._founders[mesh] = new_admin
+        self._evicted_at[mesh].clear()
+        self._mark_recovered(returning, now)
 
     def _apply_to_host(self, host: str, verb: type[a.Action], now: float) -> None:
         before, after = _TRANSITIONS[verb]

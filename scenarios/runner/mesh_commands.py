@@ -1,20 +1,23 @@
 """Executes the script actions that are requests to a daemon, such as `join` and `evict`, on either testbed."""
 
+from base64 import b64encode
 from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import partial
 from ipaddress import IPv4Address
+from math import ceil
 from typing import Any, Protocol
 
-from scenarios.runner.testbed import Observer
+from scenarios.runner.testbed import Observer, ResolvedAction
 from scenarios.script import actions as a
 from scenarios.script.mesh_actions import AN_HOUR
 from scenarios.script.model import Script
 from scenarios.script.verb import Command
+from smeg.documents.keys import Secret
 from smeg.errors import LocalError
 
-RULES = {True: "allow: [{from: all}]", False: "allow: []"}
-"""The access rules (ACL) that the action `rules` applies, by whether they allow everything."""
+RECOVERY_MARGIN = 2
+"""Seconds by which `recover` goes further back. The journal counts whole seconds, and the request takes time."""
 SERVICE_NAME = "service"
 SERVICE_PORT = "8080"
 NO_SERVICE = "the service has no address yet"
@@ -47,6 +50,9 @@ class Invitations:
             for callback in self._waiting.pop(mesh, []):
                 self.use(mesh, callback)
 
+    def discard(self, mesh: str) -> None:
+        self._newest.pop(mesh, None)
+
     def use(self, mesh: str, callback: Callable[[str], None]) -> bool:
         """Call `callback` with the newest token once no request is pending. False if no token exists or is pending."""
         if self._pending[mesh]:
@@ -57,8 +63,12 @@ class Invitations:
 
 
 class MeshCommands:
-    def __init__(self, script: Script, nodes: int, request: Request, observer: Observer) -> None:
+    def __init__(
+        self, script: Script, nodes: int, request: Request, observer: Observer, root_keys: Mapping[str, Secret]
+    ) -> None:
+        """`root_keys` are by mesh. They stand for the recovery codes that the owner has saved."""
         self._script = script
+        self._root_keys = root_keys
         self._founders = script.founders(nodes)
         self._request = request
         self._observer = observer
@@ -66,8 +76,9 @@ class MeshCommands:
         self.service_address: IPv4Address | None = None
         """None until a `serve` has succeeded."""
 
-    def do(self, command: Command, hosts: tuple[str, ...]) -> None:
-        """Raises `LocalError` if the command is refused at once."""
+    def do(self, command: Command, act: ResolvedAction, now: float) -> None:
+        """`command` is the action of `act`. Raises `LocalError` if it is refused at once."""
+        hosts = act.hosts
         mesh = self._script.mesh(command.mesh)
         founder = self._founders[mesh]
         match command:
@@ -87,9 +98,17 @@ class MeshCommands:
             case a.MakeAdmin():
                 for host in hosts:
                     self._request(founder, "admin-add", mesh=mesh, node=host)
+            case a.Recover():
+                since = ceil(now - act.since) + RECOVERY_MARGIN
+                root = b64encode(self._root_keys[mesh].reveal()).decode()
+                self._request(hosts[0], "recover", mesh=mesh, node=founder, since=since, root=root, readmit_all=True)
+                self._founders[mesh] = hosts[0]
+                self._invitations.discard(mesh)
             case a.Rules(allow):
                 admin = hosts[0] if hosts else founder
-                self._request(admin, "rules-apply", mesh=mesh, text=RULES[allow], replace=True, offline=True)
+                sources = f"[{', '.join(act.allowed)}]" if act.allowed else "all"
+                text = f"allow: [{{from: {sources}}}]" if allow else "allow: []"
+                self._request(admin, "rules-apply", mesh=mesh, text=text, replace=True, offline=True)
             case a.Serve():
                 service = {"name": SERVICE_NAME, "providers": list(hosts), "ports": [SERVICE_PORT], "replace": True}
                 self._request(founder, "add-service-address", self._service_added, mesh=mesh, **service)

@@ -22,6 +22,7 @@ from scenarios.script import actions as a
 from scenarios.script.expectations import CUMULATIVE_CHECKS
 from scenarios.script.mesh_actions import FOUNDER
 from scenarios.script.model import Event, Expectation, Script, When
+from scenarios.script.selectors import EVERYONE
 from scenarios.script.verb import LastingFault
 from smeg.errors import LocalError
 from smeg.util.replacing import replace
@@ -200,6 +201,10 @@ class ScenarioRunner:
                     return f"{', '.join(without_nat)}: not behind a NAT"
             case a.Traffic() if not act.pairs:
                 return "there is no host now that could receive packets"
+            case a.Rules(only=only) if only != EVERYONE and not act.allowed:
+                return NO_MATCHING_HOST
+            case a.Recover() if len(hosts) > 1:
+                return f"only one host can recover, not {len(hosts)}"
             case a.Partition() if sum(bool(side) for side in act.sides) < 2:
                 return "all hosts are on one side now"
             case a.Leave(mesh=mesh) | a.Evict(mesh=mesh) if not self._truth.any_was_member(mesh, hosts):
@@ -220,6 +225,11 @@ class ScenarioRunner:
                 return ResolvedAction(action, hosts, pairs=pairs)
             case a.CopyState(_, of):
                 return ResolvedAction(action, hosts, original=next(iter(chooser.hosts(of)), ""))
+            case a.Rules(only=only) if only != EVERYONE:
+                return ResolvedAction(action, hosts, allowed=chooser.hosts(only))
+            case a.Recover(_, since):
+                first_undone = self._executed[self._script.index_of(since)]
+                return ResolvedAction(action, hosts, since=first_undone.at - STEP / 2)
             case a.Restart():
                 return ResolvedAction(a.Stop(action.hosts), hosts)
         return ResolvedAction(action, hosts)

@@ -26,6 +26,10 @@ class ResolvedAction:
     """For `traffic` and `block`."""
     original: str = ""
     """For `copy-state`: the host to copy from."""
+    allowed: tuple[str, ...] = ()
+    """For `rules` with `only`."""
+    since: float = 0.0
+    """For `recover`: a time just before the first event to undo."""
     undo: bool = False
     """Whether to revert the action, because its duration has elapsed."""
 

@@ -31,7 +31,7 @@ from scenarios.script.host_actions import (
     Throttle,
     Withdraw,
 )
-from scenarios.script.mesh_actions import Evict, Invite, Join, Leave, MakeAdmin, Rules, Serve
+from scenarios.script.mesh_actions import Evict, Invite, Join, Leave, MakeAdmin, Recover, Rules, Serve
 from scenarios.script.network_actions import (
     Block,
     Delay,
@@ -49,14 +49,14 @@ from scenarios.script.values import classes_by_keyword
 __all__ = [
     "Action", "Advertise", "Block", "Clock", "CopyState", "CorruptState", "Delay", "DiskFull", "DropOffloaded",
     "Duplicate", "Evict", "Flap", "Heal", "Invite", "Isolate", "Join", "Kill", "Leave", "Loss", "MakeAdmin",
-    "NatRebind", "Partition", "Pause", "PowerOff", "Reorder", "Restart", "Resume", "Roam", "Rules", "Serve", "Start",
-    "Stop", "Throttle", "Traffic", "Withdraw",
+    "NatRebind", "Partition", "Pause", "PowerOff", "Recover", "Reorder", "Restart", "Resume", "Roam", "Rules", "Serve",
+    "Start", "Stop", "Throttle", "Traffic", "Withdraw",
 ]  # fmt: skip
 
 Action = (
     Start | Stop | Kill | PowerOff | Pause | Resume | Restart | Partition | Heal | Isolate | Block | Loss | Delay
     | Duplicate | Reorder | Flap | Roam | NatRebind | Clock | DiskFull | CorruptState | CopyState | Join | Leave
-    | Invite | Evict | MakeAdmin | Rules | Advertise | Withdraw | Traffic | Throttle | DropOffloaded | Serve
+    | Invite | Evict | MakeAdmin | Recover | Rules | Advertise | Withdraw | Traffic | Throttle | DropOffloaded | Serve
 )  # fmt: skip
 VERBS: dict[str, type[Action]] = classes_by_keyword(Action)
 WORDS = {kind: word for word, kind in VERBS.items()}

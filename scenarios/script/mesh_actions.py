@@ -4,8 +4,8 @@ Each class is one verb, and its docstring appears in the JSON schema (see `actio
 from dataclasses import dataclass
 from typing import Annotated
 
-from scenarios.script.selectors import Selection
-from scenarios.script.values import AT_ONCE, FIRST_MESH, Count, Every, Hosts, Mesh, Seconds
+from scenarios.script.selectors import EVERYONE, Selection
+from scenarios.script.values import AT_ONCE, FIRST_MESH, Count, EventName, Every, Hosts, Mesh, Seconds
 from scenarios.script.verb import Category, Command, VisibleChange
 
 AN_HOUR = Seconds(3600.0)
@@ -65,12 +65,30 @@ class MakeAdmin(Command):
 
 
 @dataclass(frozen=True, slots=True)
+class Recover(Command):
+    """A member evicts the founder with the recovery code, undoes its changes, and readmits all that it has evicted. In
+    later events, this member is the founder."""
+
+    hosts: Annotated[Selection, "the member, which may have been evicted"]
+    since: Annotated[EventName, "the first event to undo; the changes of the 4 s before it may be undone, too"]
+    mesh: Mesh = FIRST_MESH
+
+    category = Category.REPAIR
+
+
+@dataclass(frozen=True, slots=True)
 class Rules(Command):
     """An admin gives a mesh rules that allow everything, or nothing."""
 
     allow: Annotated[bool, "whether they allow everything"]
     mesh: Mesh = FIRST_MESH
     hosts: Annotated[Selection, "the admin; by default the founder"] = FOUNDER
+    only: Annotated[Selection, "the hosts that are allowed everything; the others may only answer"] = EVERYONE
+
+    def mistake(self) -> tuple[str, str] | None:
+        if self.only != EVERYONE and not self.allow:
+            return "allows nothing, also to the hosts under `only`", "allow: yes"
+        return None
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,7 +21,9 @@ OLD, NEW, NEWEST = (document_hash(bytes([number])) for number in range(3))
 def removal(by, *retained, since=None, is_recovery=False):
     signer, seed = (ROOT, MESH.root) if by is None else (by.admin, by.admin_seed)
     undoing = Undoing(node_key(THIEF.admin_seed), since, is_recovery) if since else None
-    parts = seal_admin_removal(MESH.id, CERTIFICATE, signer, seed, WALL, retained, b"k" * keyed_hashes.KEY_BYTES, undoing)
+    parts = seal_admin_removal(
+        MESH.id, CERTIFICATE, signer, seed, WALL, retained, b"k" * keyed_hashes.KEY_BYTES, undoing
+    )
     return [signer.raw, *(part.raw for part in parts)]
 
 

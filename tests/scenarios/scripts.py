@@ -58,6 +58,11 @@ def documented_examples() -> dict[str, str]:
     return {example.partition(":")[0]: example for example in examples}
 
 
+def script_with_verb(word: str) -> str:
+    """A script with the documented example of a verb, which may refer to the event `crash`."""
+    return f"{ALL_KINDS_OF_HOSTS}timeline:\n  - {{kill: peers-1, as: crash}}\n  - {documented_examples()[word]}\n"
+
+
 @cache
 def drawn_scripts() -> list[Script]:
     """The scripts of the first seeds. They are drawn once, because reading their YAML is slow."""

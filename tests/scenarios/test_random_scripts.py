@@ -72,6 +72,7 @@ def test_all_verbs_that_this_world_knows_are_drawn() -> None:
         "copy-state",
         "rules",
         "make-admin",
+        "recover",
         "serve",
         "throttle",
     }

@@ -33,7 +33,7 @@ from scenarios.script.reading import parse, read
 from smeg.errors import Problem
 from tests.helpers.nodes import PATIENCE, WorldOfScenario, make_world, wait_for
 from tests.scenarios.running import failed
-from tests.scenarios.scripts import ALL_KINDS_OF_HOSTS, documented_examples
+from tests.scenarios.scripts import script_with_verb
 
 ROOT = Path(__file__).parents[2]
 ALL = KernelFeatures(
@@ -230,7 +230,7 @@ def test_a_latency_that_is_too_high_for_real_daemons_is_reported() -> None:
 @pytest.mark.slow_variations
 @pytest.mark.parametrize("word", [word for word in VERBS if word not in ("throttle", "drop-offloaded")])
 def test_only_verbs_for_links_need_more_of_the_kernel_than_namespaces(word: str) -> None:
-    script = parse(f"{ALL_KINDS_OF_HOSTS}timeline:\n  - {documented_examples()[word]}\n", word)
+    script = parse(script_with_verb(word), word)
     impossible = {limit.what for limit in limits(script, NOTHING) if limit.fatal} - {"hosts.clients: nat"}
     assert impossible == ({word} if VERBS[word].needs else set())
     if word in ("partition", "isolate", "block", "loss", "delay", "duplicate", "reorder"):

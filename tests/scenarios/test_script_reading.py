@@ -19,7 +19,7 @@ from scenarios.script.selectors import Everyone, Leader, Named, Of, Part, Rest
 from scenarios.script.tables import TOP_LEVEL_KEYS, specs
 from smeg.errors import LocalError
 from tests.helpers.builders import QUICK
-from tests.scenarios.scripts import ALL_KINDS_OF_HOSTS, PAGE, RIGHT, documented_examples
+from tests.scenarios.scripts import ALL_KINDS_OF_HOSTS, PAGE, RIGHT, documented_examples, script_with_verb
 
 
 def test_a_script_is_read_as_it_is_meant() -> None:
@@ -191,7 +191,7 @@ def test_the_page_has_every_verb_and_every_check_with_examples_that_are_right() 
     crash = "timeline:\n  - {kill: peers-1, as: crash}\n  - traffic: {hosts: peers, to: clients}\n"
     crash += "  - serve: peers\n"
     for word in VERBS:
-        parse(f"{ALL_KINDS_OF_HOSTS}timeline:\n  - {named[word]}\n", word)
+        parse(script_with_verb(word), word)
     for word in CHECKS:
         parse(f"{ALL_KINDS_OF_HOSTS}{crash}expect:\n  at-end:\n    - {named[word]}\n", word)
 

@@ -142,6 +142,31 @@ def test_after_a_refused_invitation_the_previous_one_is_used() -> None:
     assert used == ["before"]
 
 
+# Recovery.
+
+
+@pytest.mark.slow
+def test_a_recovery_undoes_only_what_follows_its_event_and_later_events_use_the_new_admin() -> None:
+    done, stage = run("""
+timeline:
+  - {evict: peers-3, as: rightful}
+  - {at: 15 s, evict: peers-4, as: theft}
+  - {join: new-1, as: intrusion}
+  - {wait: 2 s, recover: {hosts: peers, since: theft}, as: several}
+  - {recover: {hosts: peers-2, since: theft}}
+  - {wait: 2 s, join: new-2}
+expect: {eventually: [{converged: , within: 30 s}]}
+lasts: 0
+""", NEW)  # fmt: skip
+    assert failed(done) == ["several: this was impossible: only one host can recover, not 4"]
+    assert stage.members("peers-2", "demo").keys() == {"peers-2", "peers-4", "new-2"}
+
+
+def test_rules_that_allow_nothing_have_no_exceptions() -> None:
+    with pytest.raises(LocalError, match="allows nothing"):
+        parse(f"{PEERS}timeline: [{{rules: {{allow: no, only: peers-1}}}}]\n", "made.yaml")
+
+
 # Copies.
 
 
