@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shlex
 import subprocess
 import time
@@ -120,6 +121,10 @@ class Terminal:
 
     def wait_for_prompt(self, prompt: str) -> None:
         wait_for(f"the terminal shows {prompt}", lambda: self._has_ended() or prompt in self.screen[self._seen :], 180)
+
+    def wait_for_match(self, pattern: str) -> str:
+        wait_for(f"the terminal shows {pattern}", lambda: self._has_ended() or re.search(pattern, self.screen), 180)
+        return re.search(pattern, self.screen)[0]
 
     def type_after(self, prompt: str, keys: str) -> None:
         self.wait_for_prompt(prompt)
