@@ -68,6 +68,13 @@ def test_each_command_of_an_admin_is_timed_in_both_forms(world) -> None:
     assert len(timed) == 2 * len(admin_commands.commands(""))
 
 
+@pytest.mark.long
+def test_the_journal_is_measured(world) -> None:
+    measured = figures("--part", "journal", "--size", "5")
+    assert measured["replaced versions in the journal"].startswith(f"{5 * 28}, "), "a replica keeps two versions"
+    assert measured["the journal is full"] == "never"
+
+
 def test_traffic_is_back_only_when_nearly_all_echoes_are_answered() -> None:
     lossy = [tenth / 10 for tenth in range(0, 100, 4)]
     steady = [tenth / 10 for tenth in range(120, 200) if tenth != 130]
