@@ -14,8 +14,8 @@ from typing import NamedTuple
 from smeg.commands.argument_limits import JOURNAL_SECONDS
 from smeg.model.storage.journal import Contact, ContactMark, JournalEntry, Past
 
-MAX_BYTES = 32 * 2**20
-"""For each mesh."""
+MAX_BYTES = 96 * 2**20
+"""For each mesh. 3,000 members whose access is extended daily need two thirds of it."""
 _GRACE_SECONDS = 3600
 """Lets a command that is given `JOURNAL_SECONDS` ask its questions."""
 _SCHEMA = (
@@ -24,7 +24,7 @@ _SCHEMA = (
     "CREATE UNIQUE INDEX IF NOT EXISTS journal_present ON journal (mesh, hash) WHERE dropped IS NULL",
     "CREATE INDEX IF NOT EXISTS journal_dropped ON journal (mesh, dropped, size) WHERE dropped IS NOT NULL",
     "CREATE TABLE IF NOT EXISTS journal_marks (mesh TEXT NOT NULL, at INTEGER NOT NULL, contact TEXT NOT NULL,"
-    " full_since INTEGER)",
+    " full_since INTEGER, kept_bytes INTEGER NOT NULL)",
     "CREATE INDEX IF NOT EXISTS journal_marks_of_mesh ON journal_marks (mesh)",
 )
 
@@ -71,26 +71,32 @@ class JournalTable:
 
         # A clock that is behind must not date a document back.
         now = max(entry.at, last.at)
-        if self._drop(dropped, now, last.full_since) and last.full_since is None and self._is_too_large():
+        kept_bytes = self._drop(dropped, now, last.full_since)
+        if kept_bytes and last.full_since is None and self._count_kept(kept_bytes) > MAX_BYTES:
             self._insert_mark(_Mark(now, last.contact, full_since=now))
         for digest in entry.arrived:
             if fetch(digest) is not None:
                 self._run("INSERT OR IGNORE INTO journal (mesh, hash, arrived) VALUES (?1, ?2, ?3)", digest, now)
 
-    def _drop(self, dropped: Mapping[bytes, bytes], now: int, full_since: int | None) -> bool:
-        """Returns whether any of the documents was in the journal."""
+    def _drop(self, dropped: Mapping[bytes, bytes], now: int, full_since: int | None) -> int:
+        """Returns how many bytes that has added to the journal."""
         present = "mesh = ?1 AND hash = ?2 AND dropped IS NULL"
         kept = 0
         for digest, raw in dropped.items():
             if full_since is not None:
                 self._run(f"DELETE FROM journal WHERE {present} AND arrived >= ?3", digest, full_since)
             update = f"UPDATE journal SET dropped = ?3, size = ?4, bytes = ?5 WHERE {present}"
-            kept += self._run(update, digest, now, len(raw), raw).rowcount
-        return kept > 0
+            kept += len(raw) * self._run(update, digest, now, len(raw), raw).rowcount
+        return kept
 
-    def _is_too_large(self) -> bool:
-        size: float = self._run("SELECT total(size) FROM journal WHERE mesh = ?1 AND dropped IS NOT NULL").fetchone()[0]
-        return size > MAX_BYTES
+    def _kept_bytes(self) -> int:
+        return int(self._run("SELECT total(size) FROM journal WHERE mesh = ?1 AND dropped IS NOT NULL").fetchone()[0])
+
+    def _count_kept(self, added: int) -> int:
+        """Returns the new `_kept_bytes`. The last mark has a running total, so that no write scans the journal."""
+        last = "rowid = (SELECT max(rowid) FROM journal_marks WHERE mesh = ?1)"
+        self._run(f"UPDATE journal_marks SET kept_bytes = kept_bytes + ?2 WHERE {last}", added)
+        return int(self._run(f"SELECT kept_bytes FROM journal_marks WHERE {last}").fetchone()[0])
 
     def _last_mark(self) -> _Mark | None:
         query = "SELECT at, contact, full_since FROM journal_marks WHERE mesh = ?1 ORDER BY rowid DESC LIMIT 1"
@@ -98,7 +104,7 @@ class JournalTable:
         return None if row is None else _Mark(*row)
 
     def _insert_mark(self, mark: _Mark) -> None:
-        self._run("INSERT INTO journal_marks VALUES (?1, ?2, ?3, ?4)", *mark)
+        self._run("INSERT INTO journal_marks VALUES (?1, ?2, ?3, ?4, ?5)", *mark, self._kept_bytes())
 
     def _add_mark(self, mark: ContactMark, fetch: Fetch, dropped: Mapping[bytes, bytes]) -> None:
         at = mark.at
@@ -110,7 +116,7 @@ class JournalTable:
             self._forget_before(at - JOURNAL_SECONDS - _GRACE_SECONDS)
 
         last = self._last_mark() or _Mark(at, mark.contact, None)
-        is_still_full = last.full_since is not None and self._is_too_large()
+        is_still_full = last.full_since is not None and self._kept_bytes() > MAX_BYTES
         self._insert_mark(_Mark(max(at, last.at), mark.contact, last.full_since if is_still_full else None))
 
     def _restart_if_incomplete(self, fetch: Fetch) -> None:
