@@ -20,7 +20,7 @@ from smeg.crdt.range_digest import EMPTY
 from smeg.crdt.store_changes import StoreChanges
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Record
-from smeg.documents.removes import AdminChange, NodeEviction
+from smeg.documents.removes import AdminChange, NodeEviction, SettingPart
 from smeg.errors import RemoteError
 from smeg.wire.payloads import PayloadKind, chunks, pack
 
@@ -59,6 +59,17 @@ class IntroductionResponder:
         elif is_new and digest != store.replica.digest.of():
             payloads += limits.answer(curve, lambda: store.repair.documents(store.replica), now)
         return payloads
+
+    def missed_undo(self, curve: bytes, documents: list[bytes], now: float) -> list[bytes]:
+        """The payloads with the removals of admins, if a member presents a restriction that they have voided. It takes
+        itself or this node for expired, so neither gossip nor repairs reach it."""
+        store = self._store
+        if not store.roster.admins.valid_removals():
+            return []
+        presented = (each for each in store.verifier.read_all(documents) if isinstance(each, SettingPart))
+        if all(map(store.is_in_force, presented)):
+            return []
+        return self._limits.answer(curve, lambda: list(chunks(PayloadKind.DOCUMENTS, admin_removals(store))), now)
 
     def _full_state_for(self, member: Member, now: float) -> list[bytes]:
         curve = member.certified.curve

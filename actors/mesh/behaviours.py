@@ -9,6 +9,7 @@ from actors.mesh.admin.invitations import TokenExpiry
 from actors.mesh.admin.member_confirmation import MemberConfirmer
 from actors.mesh.admin.mesh_rules import MeshRules
 from actors.mesh.admin.previous_rules import RulesHistory
+from actors.mesh.admin.renewed_newcomers import RenewedNewcomers
 from actors.mesh.admin.retiring_tokens import TokenRetirement
 from actors.mesh.admin.setting_copies import SettingCopies
 from actors.mesh.connectivity.known_endpoints import KnownEndpoints
@@ -72,6 +73,7 @@ class Behaviours:
             self.rules,
             rules_history,
             SettingCopies(context),
+            RenewedNewcomers(context),
             AccessAlarms(context),
             DeviceEvictionUpgrade(context),
             self.own_devices,

@@ -210,6 +210,11 @@ def new_invite(
     return seal(Kind.INVITE, admin.mesh, {**fields, **_grant_fields(grant)}, admin_seed)
 
 
+def renewed_at(certificate: NodeCertificate) -> int:
+    """When an admin renewed this certificate, in Unix seconds; 0 if it is not a renewal."""
+    return certificate.renewal.at if certificate.renewal is not None else 0
+
+
 def certify_node(
     issuer: Document,
     seed: Secret,

@@ -24,7 +24,7 @@ def run_commands(seed):
     """Returns the peer's past and its devices by name. Only the thief touches a, b and c."""
     random = Random(seed)
     then = {name: device(name, random.randbytes(32), random.random() < 0.3) for name in random.sample(NAMES, 3)}
-    now, events = dict(then), []
+    now, events, made = dict(then), [], {}
     for at in range(12):
         name = random.choice(NAMES)
         admin = node_id(THIEF) if name in "abc" else random.choice([node_id(THIEF), "", "another"])
@@ -33,10 +33,11 @@ def run_commands(seed):
         key = random.randbytes(32) if what in (DeviceChange.ADDED, DeviceChange.RENEWED) else old.wireguard
         stays_disabled = what is DeviceChange.RENEWED and old.details.disabled
         now[name] = device(name, key, what is DeviceChange.DISABLED or stays_disabled)
+        made.setdefault(key, now[name])
         if what is DeviceChange.REMOVED:
             del now[name]
         events.append(DeviceEvent(what, at, name, key, admin))
-    return DevicePast(then, events), now
+    return DevicePast(then, events, made=made), now
 
 
 def by_name(devices):
@@ -56,9 +57,10 @@ def test_a_recovery_leaves_nothing_of_the_thief_and_can_be_repeated(has_journal)
         if has_journal:
             assert [after.get(name) for name in "abc"] == [past.then.get(name) for name in "abc"], seed
 
-        for name in {each.name for each in past.later if each.admin != node_id(THIEF)} & after.keys():
-            assert after[name].wireguard == now[name].wireguard, seed
-            assert after[name].details.disabled >= now[name].details.disabled, seed
+        for name, last in {each.name: each for each in past.later}.items():
+            if last.admin != node_id(THIEF) and name in now and now[name].wireguard not in his_keys:
+                assert after[name].wireguard == now[name].wireguard, seed
+                assert after[name].details.disabled >= now[name].details.disabled, seed
 
 
 def test_a_plain_undo_only_brings_back_what_is_gone_and_not_evicted():

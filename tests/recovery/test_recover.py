@@ -8,6 +8,7 @@ from smeg.documents.recovery_codes import read_code, write_code
 from smeg.edges.disk import journal_table
 from smeg.errors import LocalError
 from tests.access.company import rules_text
+from tests.helpers.variations import long_cases
 from tests.recovery.home import Home
 
 pytestmark = pytest.mark.slow
@@ -71,6 +72,7 @@ def test_keep_changes_undoes_nothing():
     world.others[0].join(world.web.does("invite")["token"], via=world.web)
 
 
+@pytest.mark.long
 def test_the_thiefs_clock_does_not_matter():
     world = Home()
     world.run(500)
@@ -85,6 +87,7 @@ def test_the_thiefs_clock_does_not_matter():
     world.assert_restored()
 
 
+@pytest.mark.long
 def test_a_token_from_before_the_theft_lets_nobody_in():
     world = Home(6)
     rightful, early, late = world.others
@@ -130,6 +133,7 @@ def test_what_was_rightly_removed_stays_out():
         newcomer.join(token["token"], via=web)
 
 
+@pytest.mark.long
 def test_a_removal_after_the_preview_is_not_decided_silently():
     world = Home()
     world.steal()
@@ -153,7 +157,7 @@ def test_the_refusals_change_nothing():
     assert [row["name"] for row in world.web.shows("admin", "list")["admins"]] == [world.laptop.name]
 
 
-@pytest.mark.parametrize("fault", ["partition", "off"])
+@pytest.mark.parametrize("fault", ["partition", *long_cases("off")])
 def test_a_member_that_was_cut_off_needs_force(fault):
     world = Home()
     world.run(30)
@@ -168,6 +172,7 @@ def test_a_member_that_was_cut_off_needs_force(fault):
     assert [row["what"] for row in world.recover("--force", on=world.nas)["undone"]] == ["rules-changed"]
 
 
+@pytest.mark.long
 def test_the_only_other_peer_needs_no_force_although_it_was_alone():
     world = Home()
     world.nas.leave()
@@ -178,6 +183,7 @@ def test_the_only_other_peer_needs_no_force_although_it_was_alone():
     world.assert_restored(world.web)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("order", ["earlier first", "later first", "concurrent"])
 def test_of_two_recoveries_the_earlier_time_wins(order):
     world = Home()
@@ -205,6 +211,7 @@ def test_of_two_recoveries_the_earlier_time_wins(order):
     assert {row["name"] for row in web.shows("admin", "list")["admins"]} == {web.name, nas.name}
 
 
+@pytest.mark.long
 def test_a_recovery_works_after_another_admins_evict():
     world = Home(5)
     deputy = world.others[1]
@@ -217,6 +224,7 @@ def test_a_recovery_works_after_another_admins_evict():
     world.assert_restored(world.web, world.nas, deputy)
 
 
+@pytest.mark.long
 def test_another_admins_later_changes_stay():
     world = Home(5)
     deputy = world.others[1]
@@ -233,6 +241,159 @@ def test_another_admins_later_changes_stay():
     assert world.state()["machines"]["phone"]["disabled"]
 
 
+def with_deputy(hosts=4):
+    world = Home(hosts)
+    world.add_admin(world.nas)
+    return world
+
+
+@pytest.mark.parametrize("rescuer", ["evicted", *long_cases("connected", "off")])
+def test_the_thiefs_machine_goes_although_another_admin_has_renewed_its_certificate(rescuer):
+    world = with_deputy(5)
+    web, (pc, rightful) = world.web, world.others
+    world.hire(rightful)
+    world.nas.does("grant", rightful.name, "--exit")
+    world.steal()
+    if rescuer == "evicted":
+        world.laptop.does("evict", web.name)
+    elif rescuer == "off":
+        web.kill()
+    world.hire(pc)
+    world.laptop.kill()
+    world.run(12)
+    pc.do("rotate-key", overlap=1)
+    world.run(5)
+    if rescuer == "off":
+        web.start()
+        world.run(15)
+    removed = [name.split()[0] for name in world.recover("--force")["removed"]]
+    assert removed == ([] if rescuer == "evicted" else [pc.name])
+    world.assert_restored()
+
+
+@pytest.mark.long
+def test_the_preview_warns_of_permissions_that_another_admin_has_signed_again():
+    world = with_deputy(3)
+    world.steal()
+    world.laptop.does("grant", world.web.name, "--exit")
+    assert world.preview()["warnings"] == []
+    world.nas.does("grant", world.web.name, "--prefix", "192.168.7.0/24")
+    (warning,) = world.preview()["warnings"]
+    assert warning["message"].endswith("the permissions of host2")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("has_admitted", [False, True])
+def test_a_member_gets_back_the_certificate_that_the_thiefs_undo_has_voided(has_admitted):
+    """If it has admitted another one, its first certificate stays valid."""
+    world = with_deputy()
+    if has_admitted:
+        world.others[0].join(world.laptop.does("invite")["token"], via=world.web)
+    world.run(20)
+    world.nas.does("grant", world.web.name, "--exit")
+    world.steal()
+    rights = world.web.shows("members")["members"][0]["rights"]
+    world.laptop.does("admin", "remove", world.nas.name, "--undo", "40s")
+    world.run(15)
+    assert world.web.shows("members")["members"][0]["rights"] != rights
+    assert world.recover("--readmit", "all", on=world.nas)["removed"] == []
+    world.assert_restored()
+    assert world.web.shows("members")["members"][0]["rights"] == rights
+
+
+def test_the_preview_names_those_whose_extension_is_undone_and_the_devices_of_a_demoted_peer():
+    world = Home(3)
+    laptop, nas = world.laptop, world.nas
+    nas.add_device("tablet")
+    laptop.add_device("own")
+    laptop.does("grant", nas.name, "--lasts", "45s")
+    world.steal()
+    laptop.does("grant", nas.name, "--lasts", "never")
+    laptop.does("grant", world.web.name, "--role", "client")
+    laptop.does("evict", "own")
+    world.run(15)
+    preview = world.preview()
+    assert [name.split()[0] for name in preview["removed"]] == [nas.name, "tablet.host3"]
+    assert [row["name"] for row in preview["returning"]] == ["phone.host2"]
+
+
+def test_removed_devices_return_as_others_have_left_them():
+    world = Home(3)
+    laptop, web = world.laptop, world.web
+    web.does("device", "disable", "phone")
+    world.steal()
+    for name in ("tablet", "watch"):
+        web.add_device(name)
+    world.before = world.state()
+    laptop.does("device", "disable", "watch")
+    for name in ("phone", "tablet"):
+        laptop.does("device", "remove", name)
+    returning = [row["name"] for row in world.recover("--readmit", "all")["returning"]]
+    assert returning == ["phone.host2", "tablet.host2", "watch.host2"]
+    world.assert_restored()
+
+
+@pytest.mark.long
+def test_an_evicted_peer_that_recovers_too_late_does_not_ban_a_rightful_key():
+    world = Home(3)
+    world.steal()
+    world.laptop.renew_device("phone")
+    too_late = world.runtime.time
+    world.run(3)
+    world.laptop.does("evict", world.web.name)
+    since = f"{round(world.runtime.time - too_late)}s"
+    world.web.does("recover", world.laptop.name, "--since", since, "--readmit", "all", input=world.code)
+    world.recover("--readmit", "all")
+    world.assert_restored()
+
+
+@pytest.mark.long
+def test_a_restored_device_stays_enabled_when_the_journal_has_forgotten_the_theft():
+    world = Home(3)
+    world.steal()
+    for command in ("disable", "enable"):
+        world.laptop.does("device", command, "phone")
+    world.recover()
+    world.web.kill()
+    world.web.disk.lose_journal()
+    world.web.start()
+    world.run(20)
+    world.assert_restored()
+
+
+@pytest.mark.long
+def test_a_recovery_with_a_later_time_previews_no_change_of_devices():
+    world = Home(3)
+    world.steal()
+    world.laptop.renew_device("phone")
+    later = world.runtime.time
+    world.run(3)
+    world.laptop.does("device", "disable", "phone")
+    world.recover("--readmit", "all")
+    world.stolen_at = later
+    answer = world.recover()
+    assert (answer["returning"], answer["removed"], answer["changed"]) == ([], [], False)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("has_expired_too", [False, True])
+def test_a_client_follows_that_takes_its_peers_for_expired(has_expired_too):
+    world = Home()
+    (client,) = world.others
+    world.hire(client, "--role", "client")
+    world.steal()
+    for host in (world.web, world.nas, *[client] * has_expired_too):
+        world.laptop.does("grant", host.name, "--lasts", "10s")
+    world.laptop.crash()
+    client.crash()
+    world.run(20)
+    world.recover("--readmit", "all", "--force")
+    client.start()
+    world.run(40)
+    world.assert_restored(client)
+
+
+@pytest.mark.long
 def test_members_that_were_offline_follow():
     world = Home()
     world.steal()
@@ -244,6 +405,7 @@ def test_members_that_were_offline_follow():
     world.assert_restored()
 
 
+@pytest.mark.long
 def test_a_peer_that_was_offline_restores_its_devices():
     world = Home()
     world.steal()
@@ -255,6 +417,7 @@ def test_a_peer_that_was_offline_restores_its_devices():
     world.assert_restored()
 
 
+@pytest.mark.long
 def test_a_flood_costs_only_the_times_after_it(monkeypatch):
     monkeypatch.setattr(journal_table, "MAX_BYTES", 10_000)
     world = Home()
@@ -266,7 +429,7 @@ def test_a_flood_costs_only_the_times_after_it(monkeypatch):
     world.assert_restored()
 
 
-@pytest.mark.parametrize("has_journal", [True, False])
+@pytest.mark.parametrize("has_journal", [True, *long_cases(False)])
 def test_an_undo_restores_the_settings_or_names_them(has_journal):
     world = Home(5)
     laptop, deputy = world.laptop, world.others[1]

@@ -6,5 +6,5 @@
 4. `returning.py` finds who would regain access, and `recovery.py` signs a recovery.
 
 Members do the rest: a node whose certificate is void returns to the one before (`earlier_certificates.py`),
-and a peer restores its devices (`devices.py`).
+a peer restores its devices (`devices.py`), and an admin evicts the thief's machines that are left (`newcomers.py`).
 """

@@ -16,6 +16,7 @@ from smeg.crdt.inventory import Inventory
 from smeg.crdt.store_views import inventory_of
 from smeg.crdt.undo.devices import describes_devices, device_pasts, devices_after
 from smeg.crdt.undo.earlier_certificates import earlier_certificates
+from smeg.crdt.undo.newcomers import Admissions
 from smeg.crdt.undo.retained_documents import current_certificates, documents_in_use
 from smeg.crdt.undo.timeline import Timeline
 from smeg.documents import keyed_hashes
@@ -27,7 +28,7 @@ from smeg.documents.admin_documents import (
     seal_invite_revocation,
 )
 from smeg.documents.annexes import Annex
-from smeg.documents.certificates import AdminCertificate, InviteCertificate
+from smeg.documents.certificates import AdminCertificate, InviteCertificate, NodeCertificate
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret
 from smeg.documents.records import MAX_LIST_ENTRIES, Member, Record
 from smeg.documents.removes import AdminChange, AdminDocument, Undoing, read_remove
@@ -77,11 +78,20 @@ class Forecast:
         """The hashes of the documents to retain, the most important first."""
         self.store = timeline.now.fork()
         self.devices: dict[NodeKey, PeerDevices] = {}
+        self.is_overruled = self._has_earlier_recovery()
+        """Whether a recovery of this admin reaches back at least as far, so that there is nothing left to undo."""
 
         self._remove_admin()
         self._return_to_earlier_certificates()
+        self.to_evict = self._nodes_to_evict()
+        """The nodes that a recovery evicts, the admin's own first. `store` and `inventory` still have them."""
         self._restore_devices()
         self.inventory = inventory_of(self.store, timeline.wall)
+
+    def _has_earlier_recovery(self) -> bool:
+        removals = self.timeline.now.roster.admins.valid_removals()
+        undos = (each.change.undoing for each in removals if each.covers(self.admin))
+        return any(each and each.is_recovery and each.since <= self.undoing.since for each in undos)
 
     def _documents_in_use(self) -> list[bytes]:
         timeline = self.timeline
@@ -162,12 +172,29 @@ class Forecast:
             replica.records = replica.records.insert(node, record)
         store.roster.update(returning, wall)
 
+    def _nodes_to_evict(self) -> list[NodeKey]:
+        if self.then is None or not self.undoing.is_recovery:
+            return []
+        chain = self.store.chain
+        roster = self.store.roster
+        admins = {each.key for each in roster.admins.current()}  # Only the root key appoints them.
+        renewed = set[NodeKey]()
+        for certified in filter(Admissions(self.then).is_renewed_newcomer, chain.credentials.values()):
+            if roster.removals.is_orphaned(certified) or roster.is_evicted(certified):
+                continue
+            # A node that has seen only the renewal lacks the invitation, which may be the thief's.
+            invite = chain.invitation(certified.joined_with)
+            if invite is None or invite.issuer in self.certificates:
+                renewed.add(certified.node)
+        return [node_of_admin(self.then, self.admin), *sorted(renewed - admins)]
+
     def _restore_devices(self) -> None:
         store = self.store
         timeline = self.timeline
-        # Members have dropped the annexes of evicted peers.
-        replaced = (each for each in store.verifier.read_all(timeline.past.replaced) if isinstance(each, Annex))
-        store.accept_documents((each.raw for each in replaced if describes_devices(each.label)), timeline.wall)
+        # Members have dropped the annexes of evicted peers, and so has `timeline.now` if this node is one.
+        journaled = store.verifier.read_all((*timeline.past.replaced, *timeline.past.documents))
+        annexes = (each for each in journaled if isinstance(each, Annex) and describes_devices(each.label))
+        store.accept_documents((each.raw for each in annexes), timeline.wall)
 
         pasts = device_pasts(timeline.past, store.verifier)
         inventory = inventory_of(store, timeline.wall)
@@ -175,7 +202,8 @@ class Forecast:
             if peer not in inventory.nodes:
                 continue
             listed = device_list.published_devices(store.replica.annexes[peer])
-            wanted = devices_after(self.undoing, pasts[peer], listed, inventory.facts.evicted_devices)
+            evicted = inventory.facts.evicted_devices
+            wanted = list(listed) if self.is_overruled else devices_after(self.undoing, pasts[peer], listed, evicted)
             self.devices[peer] = PeerDevices(listed, wanted)
             if follows_undo(store.replica.records[peer]) and wanted != list(listed):
                 self._publish_devices(peer, listed, wanted)
@@ -210,7 +238,7 @@ class Forecast:
     def has_access(self, node: NodeKey) -> bool:
         """Whether a node is a member afterwards, or an admin can make it one again without a token."""
         entry = self.inventory.nodes.get(node)
-        return entry is not None and entry.state is not State.LAPSED
+        return entry is not None and entry.state is not State.LAPSED and node not in self.to_evict
 
     def removed_members(self) -> list[Member]:
         nodes = self.timeline.inventory.nodes
@@ -226,11 +254,22 @@ class Forecast:
             return
         states = self.inventory.facts.settings.merged_states
         subjects = {subject_of_setting(name) for name, state in states.items() if self._builds_on_undone(state)}
+        subjects |= {f"the permissions of {each.record.name}" for each in self._renewed_by_both(self.then)}
         if subjects:
             message = (
                 f"another admin has changed these since, and may have kept an undone change: {first_few(subjects)}"
             )
             yield Problem("change-inherited", message, "`smeg-cli history` shows them; check them, and correct them")
+
+    def _renewed_by_both(self, then: DocumentStore) -> list[Member]:
+        """The members that this admin has certified since, and also another one. A certificate has all permissions."""
+        replaced = self.store.verifier.read_all(self.timeline.past.replaced)
+        renewals = (each for each in replaced if isinstance(each, NodeCertificate) and each.issuer in self.certificates)
+        nodes = {each.key for each in renewals if each.document.hash not in then.chain}
+        members = (each for key, each in self.store.roster.members.items() if key in nodes and self.has_access(key))
+        return [
+            each for each in members if each.certified.parent is None and each.certified.credential not in then.chain
+        ]
 
     def _builds_on_undone(self, state: MergedState) -> bool:
         of_others = [each.change for each in state.concurrent if each.change.by not in self.certificates]

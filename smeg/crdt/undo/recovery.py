@@ -63,8 +63,7 @@ def plan_recovery(
 
     forecast = Forecast(timeline, lost.certificate, timeline.then, is_recovery=True)
     _check_own_access(forecast, lost)
-    # This node returns in any case, and the lost admin in none.
-    candidates = [each for each in returning(forecast) if each.entry.id not in (node_id(own), node_id(lost.node))]
+    candidates = [each for each in returning(forecast) if each.entry.id != node_id(own)]  # It returns in any case.
     response = Recovered(
         mesh=stored.name,
         name=lost.name,
@@ -78,7 +77,7 @@ def plan_recovery(
     )
     if root is None:
         return Recovery(response)
-    documents = RecoverySigner(forecast, root, entropy).sign(lost.node, _refused(candidates, request))
+    documents = RecoverySigner(forecast, root, entropy).sign(_refused(candidates, request))
     delivery = Delivery(f"the removal of the admin {lost.name}", (lost.node,))
     return Recovery({**response, "changed": bool(documents)}, documents, delivery)
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from smeg.crdt.undo.forecast import Forecast, follows_undo
+from smeg.crdt.undo.newcomers import EVICTION_REASON
 from smeg.crdt.undo.retained_documents import current_certificates, documents_in_use
 from smeg.crdt.undo.returning import Returning, ReturningAdmin, ReturningDevice, ReturningNode, returning
 from smeg.documents import keyed_hashes
@@ -47,26 +48,25 @@ class RecoverySigner:
         removals = forecast.store.roster.removals
         self._valid = [each for each in forecast.store.chain.credentials.values() if not removals.is_orphaned(each)]
 
-    def sign(self, lost_node: NodeKey, refused: list[Returning]) -> tuple[bytes, ...]:
+    def sign(self, refused: list[Returning]) -> tuple[bytes, ...]:
         """Empty if an earlier recovery has done it all. Raises `LocalError`."""
-        documents = [] if self._is_overruled() else self._undo(lost_node, refused)
+        documents = self._undo(refused)
         documents += (each.raw for each in self._appoint())
         return tuple(dict.fromkeys([self._by.raw, *documents])) if documents else ()
 
-    def _is_overruled(self) -> bool:
-        """Whether a recovery of the same admin reaches back at least as far."""
+    def _undo(self, refused: list[Returning]) -> list[bytes]:
         forecast = self._forecast
-        removals = forecast.timeline.now.roster.admins.valid_removals()
-        earlier = (each.change.undoing for each in removals if each.covers(forecast.admin))
-        return any(each and each.is_recovery and each.since <= forecast.undoing.since for each in earlier)
-
-    def _undo(self, lost_node: NodeKey, refused: list[Returning]) -> list[bytes]:
-        forecast = self._forecast
-        documents = forecast.sign_removal(self._by, self._root, self._hash_key)
+        lost_node, *newcomers = forecast.to_evict
+        documents = [] if forecast.is_overruled else forecast.sign_removal(self._by, self._root, self._hash_key)
         documents += self._evict_node(lost_node, _LOST)
+        for node in newcomers:
+            documents += self._evict_node(node, EVICTION_REASON)
         for one in refused:
             documents += self._remove_again(one)
         documents += self._ban_device_keys(refused)
+        if forecast.is_overruled:
+            return [each.raw for each in documents]
+
         documents += self._suspend_devices_of_older_peers()
         documents += self._cancel_tokens_again()
         documents += self._copy_rules()
@@ -143,8 +143,9 @@ class RecoverySigner:
         for one in refused:
             if isinstance(one, ReturningDevice) and not one.was_suspended:
                 names[one.entry.device.wireguard] = f"{one.entry.name}.{one.entry.peer_names[0]}"
+        # The thief may have listed a rightful key on a second peer.
+        wanted = {each.wireguard for devices in self._forecast.devices.values() for each in devices.wanted}
         for peer, devices in self._forecast.devices.items():
-            wanted = {each.wireguard for each in devices.wanted}
             peer_name = self._after.nodes[peer].name
             names |= {
                 each.wireguard: f"{each.name}.{peer_name}" for each in devices.listed if each.wireguard not in wanted

@@ -26,7 +26,7 @@ class ReturningNode(Struct, frozen=True):
 class ReturningDevice(Struct, frozen=True):
     entry: DeviceEntry
     was_suspended: bool
-    """Whether it was disabled or had expired. False if its key was removed."""
+    """Whether it was disabled, had expired, or was on a peer that had lost that role. False if its key was removed."""
 
 
 class ReturningAdmin(Struct, frozen=True):
@@ -54,7 +54,7 @@ def _returning_nodes(forecast: Forecast, returning_devices: set[str]) -> Iterato
             continue
         earlier = before.nodes.get(key)
         was_removed = earlier is None or earlier.state is State.LAPSED
-        had_expired = earlier is not None and earlier.state is State.EXPIRED and entry.state is not State.EXPIRED
+        had_expired = _has_expired(before, key) and not _has_expired(after, key)
         roles = [each for each in after.admin_roles.get(key, ()) if each not in before.authority.admins]
         if was_removed or had_expired:
             own = (each for each in _usable_devices(after) if each.peer == key and each.id not in returning_devices)
@@ -64,14 +64,28 @@ def _returning_nodes(forecast: Forecast, returning_devices: set[str]) -> Iterato
 
 
 def _returning_devices(forecast: Forecast) -> Iterator[ReturningDevice]:
+    """A removed device that was disabled before is among them: it comes back only if the user agrees."""
     before = forecast.timeline.inventory
+    after = forecast.inventory
     listed = {device.wireguard: device for peer in forecast.devices.values() for device in peer.listed}
-    for entry in _usable_devices(forecast.inventory):
+    for entry in after.devices.values():
+        if entry.state is State.REMOVED or not forecast.has_access(entry.peer):
+            continue
         earlier = listed.get(entry.device.wireguard)
         if earlier is None or earlier.wireguard in before.facts.evicted_devices:
             yield ReturningDevice(entry, was_suspended=False)
-        elif _is_suspended(before, earlier):
+            continue
+        was_suspended = _is_suspended(before, earlier) or _is_client(before, entry.peer)
+        if was_suspended and not (_is_suspended(after, entry.device) or _is_client(after, entry.peer)):
             yield ReturningDevice(entry, was_suspended=True)
+
+
+def _is_client(inventory: Inventory, node: NodeKey) -> bool:
+    return node in inventory.nodes and not inventory.nodes[node].member.may_be_peer
+
+
+def _has_expired(inventory: Inventory, node: NodeKey) -> bool:
+    return node in inventory.nodes and inventory.nodes[node].state is State.EXPIRED
 
 
 def _usable_devices(inventory: Inventory) -> Iterator[DeviceEntry]:
@@ -87,8 +101,18 @@ def _is_suspended(inventory: Inventory, device: Device) -> bool:
 
 def losing_access(forecast: Forecast, admin_node: NodeKey) -> list[str]:
     """The names of the other members, and of the devices, that have access now and none after a recovery."""
-    members = [each for each in forecast.removed_members() if each.key != admin_node]
-    names = [f"{each.record.name} ({node_id(each.key)[:SHORT_ID_LENGTH]})" for each in members]
-    staying = {each.id for each in _usable_devices(forecast.inventory) if each.peer != admin_node}
-    lost = (each for each in _usable_devices(forecast.timeline.inventory) if each.id not in staying)
+    before = forecast.timeline.inventory
+    after = forecast.inventory
+    members = {each.key: each for each in forecast.removed_members()}
+    for key, entry in before.nodes.items():
+        if _has_expired(after, key) and not (_has_expired(before, key) or entry.state.is_departed):
+            members[key] = entry.member
+    names = [
+        f"{each.record.name} ({node_id(key)[:SHORT_ID_LENGTH]})" for key, each in members.items() if key != admin_node
+    ]
+
+    staying = {each.id for each in _usable_devices(after) if forecast.has_access(each.peer)}
+    demoted = {key for key in before.nodes if _is_client(after, key) and not _is_client(before, key)}
+    lost_peers = demoted.union(members)
+    lost = (each for each in _usable_devices(before) if each.id not in staying or each.peer in lost_peers)
     return sorted(names) + sorted(f"{each.name}.{each.peer_names[0]}" for each in lost)
