@@ -204,8 +204,8 @@ def rules_text(ports):
 class Company(UntracedWorld):
     """Only the first host is a member yet."""
 
-    def __init__(self, hosts=4, **settings):
-        super().__init__(1, hosts, heartbeat_interval=10.0, repair_interval=10.0, **settings)
+    def __init__(self, hosts=4, seed=1, **settings):
+        super().__init__(seed, hosts, heartbeat_interval=10.0, repair_interval=10.0, **settings)
         self.start()
         self.hosts[0].ask("new-mesh", name=MESH)
         self.hosts[0].do("rules-apply", text=rules_text(PORTS))

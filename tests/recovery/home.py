@@ -7,8 +7,8 @@ from tests.access.company import Company
 class Home(Company):
     """`laptop` has founded the mesh, and invited `web` and `nas`. The other hosts are in no mesh."""
 
-    def __init__(self, hosts=4):
-        super().__init__(hosts)
+    def __init__(self, hosts=4, seed=1):
+        super().__init__(hosts, seed)
         self.laptop, self.web, self.nas, *self.others = self.hosts
         self.hire(self.web)
         self.hire(self.nas, "--tag", "storage")
