@@ -202,7 +202,7 @@ class DormantMeshes:
 
     def _report_keys(self, entry: DormantEntry, keys_folder: str) -> None:
         if keys_folder:
-            message = f"this node was evicted from {entry.name}, but its root and admin keys are still in {keys_folder}"
+            message = f"this node was evicted from {entry.name}, and its root or admin key is still in {keys_folder}"
             self._problems.add(ADMIN_KEYS_LEFT_BEHIND.problem(message))
 
 

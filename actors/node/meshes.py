@@ -337,7 +337,7 @@ class Meshes(dict[str, MeshEntry]):
         name = entry.stored.name
         if keys_folder and (entry.problem is not None or not entry.request_ids):
             # No reply will mention the folder.
-            message = f"this node has left {name}, but its root and admin keys are still in {keys_folder}"
+            message = f"this node has left {name}, but its root or admin key is still in {keys_folder}"
             self._problems.add(ADMIN_KEYS_LEFT_BEHIND.problem(message))
         if entry.problem is not None:
             return entry.answer_requests(None, entry.problem)

@@ -32,14 +32,13 @@ def check_base(state: MergedState, version: int | None, own: Collection[bytes]) 
     winner = state.winner
     if winner is None:
         return
-    if version is None:
-        is_outdated = winner.change.by not in own
-    else:
-        foreign_changes = (each for each in state.changes.values() if each.change.by not in own)
-        is_outdated = any(_outdates(each, version, winner) for each in foreign_changes)
-    if is_outdated:
-        message = f"another admin has changed the rules since: the mesh has version {winner.setting.version}"
+    in_force = f"the mesh has version {winner.setting.version}"
+    if version is None and winner.change.by not in own:
+        message = f"the text names no `# version:`, and another admin has set the rules: {in_force}"
         raise LocalError("rules-changed", message, HINT)
+    foreign_changes = (each for each in state.changes.values() if each.change.by not in own)
+    if version is not None and any(_outdates(each, version, winner) for each in foreign_changes):
+        raise LocalError("rules-changed", f"another admin has changed the rules since: {in_force}", HINT)
 
 
 def _outdates(other: ChangeVersion, version: int, winner: ChangeVersion) -> bool:

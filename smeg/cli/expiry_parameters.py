@@ -1,4 +1,4 @@
-"""Parses the options that say when access ends: `--lasts`, and `--expires` of a device."""
+"""Parses the options that take a duration or a date: when access ends, and since when to undo changes."""
 
 import re
 import time
@@ -13,6 +13,7 @@ from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.invitations import NewcomerOptions
 from smeg.commands.values import NEVER
 from smeg.errors import LocalError
+from smeg.util.notation import duration_text
 
 _YEAR = 365 * 24 * 3600
 _YEARS_AND_MONTHS = re.compile(
@@ -20,15 +21,46 @@ _YEARS_AND_MONTHS = re.compile(
 )
 
 
-class Expiry(Duration):
+class _DurationOrDate(Duration):
+    def _seconds_until_date(self, text: str, param: click.Parameter | None, ctx: click.Context | None) -> int | None:
+        """None if `text` does not begin like a date."""
+        if not re.match("[0-9]{4}-", text):
+            return None
+        try:
+            return _seconds_until(datetime.fromisoformat(text))
+        except ValueError:
+            self.fail(f"{text!r} is not a time such as '2030-01-31 18:00'", param, ctx)
+
+
+class Ago(_DurationOrDate):
+    """A duration, or a local time in the past."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        text = str(value).strip()
+        seconds = self._seconds_until_date(text, param, ctx)
+        if seconds is None:
+            return super().convert(value, param, ctx)
+        if seconds >= 0:
+            self.fail(f"{text} is in the future", param, ctx)
+        if -seconds > self._longest_seconds:
+            hint = f"go back at most {duration_text(self._longest_seconds)}"
+            raise LocalError("bad-argument", f"{text} is too long ago", hint)
+        return -seconds
+
+
+class Expiry(_DurationOrDate):
     """A duration, calendar months and years, a local time, or `never`, which is converted to `NEVER`."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
         text = str(value).strip()
         if text.lower() == "never":
             return NEVER
-        if re.match("[0-9]{4}-", text):
-            seconds = self._seconds_until_date(text, param, ctx)
+        if (seconds := self._seconds_until_date(text, param, ctx)) is not None:
+            if seconds < 1:
+                self.fail(f"{text} is in the past", param, ctx)
+            if seconds > self._longest_seconds:
+                hint = f"give a time within {self._longest_seconds // _YEAR} years, or `never`"
+                raise LocalError("bad-argument", f"{text} is too far away", hint)
             return super().convert(f"{seconds}s", param, ctx)
 
         match = _YEARS_AND_MONTHS.fullmatch(text)
@@ -45,18 +77,6 @@ class Expiry(Duration):
         if re.search("[0-9] *(y|mo)", text, re.IGNORECASE):
             self.fail(f"{text!r} is not a whole number of years and months, such as 6mo, 1y or 1y6mo", param, ctx)
         return super().convert(value, param, ctx)
-
-    def _seconds_until_date(self, text: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        try:
-            seconds = _seconds_until(datetime.fromisoformat(text))
-        except ValueError:
-            self.fail(f"{text!r} is not a time such as '2030-01-31 18:00'", param, ctx)
-        if seconds < 1:
-            self.fail(f"{text} is in the past", param, ctx)
-        if seconds > self._longest_seconds:
-            hint = f"give a time within {self._longest_seconds // _YEAR} years, or `never`"
-            raise LocalError("bad-argument", f"{text} is too far away", hint)
-        return seconds
 
 
 def _seconds_until(local: datetime) -> int:

@@ -19,7 +19,7 @@ from smeg.commands.declaration import Call, Fields
 from smeg.commands.members import MEMBERS, MemberList
 from smeg.commands.meshes import DORMANT_MESHES, LIST_MESHES, MeshRow
 from smeg.commands.node import STATUS
-from smeg.commands.values import SHORT_ID_LENGTH
+from smeg.commands.values import SHORT_ID_LENGTH, ProblemRow
 from smeg.edges.system.argument_types import parse_argument
 from smeg.errors import LocalError, SmegError, suppress_codes
 from smeg.problems.members import EVICTED, REPLACED_BY_RESTORE
@@ -342,15 +342,14 @@ def only_mesh_of(daemon: DaemonClient, meshes: Sequence[MeshRow]) -> str:
         choices = [name if name == label else f"{name} ({label})" for name, label in labelled]
         raise click.UsageError(f"this node is in {len(names)} meshes; choose one of {', '.join(sorted(choices))}")
 
-    if reason := eviction_message(daemon):
-        hint = "ask an admin for a code to join again"
-        raise LocalError("unknown-mesh", f"this node is not in a mesh: {reason}", hint)
+    if evicted := eviction_problem(daemon):
+        raise LocalError("unknown-mesh", f"this node is not in a mesh: {evicted['message']}", evicted["hint"])
     hint = "create one with `smeg-cli new-mesh NAME`, or join one with `smeg-cli up CODE`"
     raise LocalError("unknown-mesh", "this node is not in a mesh", hint)
 
 
-def eviction_message(daemon: DaemonClient) -> str | None:
-    """The message of `status` if this node was evicted or replaced by another machine, and has not joined again."""
+def eviction_problem(daemon: DaemonClient) -> ProblemRow | None:
+    """The problem in `status` if this node was evicted or replaced by another machine, and has not joined again."""
     problems = daemon.ask(STATUS({}))["problems"]
     codes = (EVICTED.code, REPLACED_BY_RESTORE.code)
-    return next((each["message"] for each in problems if each["code"] in codes), None)
+    return next((each for each in problems if each["code"] in codes), None)

@@ -1,9 +1,13 @@
 """`smeg-cli recover` and `admin remove --undo` with the journal, in the simulator."""
 
 from base64 import b64encode
+from datetime import UTC, datetime, timedelta
 
 import pytest
+from click import BadParameter
 
+from smeg.cli.expiry_parameters import Ago
+from smeg.commands.argument_limits import JOURNAL_SECONDS
 from smeg.documents.recovery_codes import read_code, write_code
 from smeg.edges.disk import journal_table
 from smeg.errors import LocalError
@@ -141,6 +145,23 @@ def test_a_removal_after_the_preview_is_not_decided_silently():
     root = b64encode(read_code(world.code)).decode()
     with pytest.raises(LocalError, match="since the preview: phone"):
         world.web.do("recover", node=world.laptop.name, since=10, root=root)
+
+
+def test_the_preview_tells_whether_the_root_key_was_used():
+    world = Home(3)
+    world.steal()
+    apply_rules(world.laptop, 22)
+    assert not world.preview()["warnings"]
+    world.add_admin(world.nas)
+    assert [each["code"] for each in world.preview()["warnings"]] == ["root-used"]
+
+
+@pytest.mark.parametrize(("seconds", "complaint"), [(60, "is in the future"), (-31 * 86400, "is too long ago")])
+def test_since_takes_a_local_time(seconds, complaint):
+    since = Ago(JOURNAL_SECONDS)
+    assert 7200 <= since.convert(f"{datetime.now(UTC) - timedelta(hours=2)}", None, None) < 7260
+    with pytest.raises((BadParameter, LocalError), match=complaint):
+        since.convert(f"{datetime.now(UTC) + timedelta(seconds=seconds)}", None, None)
 
 
 def test_the_refusals_change_nothing():

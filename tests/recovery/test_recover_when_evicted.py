@@ -62,6 +62,7 @@ def test_a_member_that_is_not_readmitted_stays_dormant():
     assert list(world.web.members("demo")) == [world.web.name]
     assert is_dormant(world.nas)
     assert not world.nas.dashboard.meshes
+    assert "smeg-cli recover" in world.nas.refuses("members")["hint"]
 
 
 def test_an_evicted_member_knows_nothing_of_the_time_after_its_eviction():

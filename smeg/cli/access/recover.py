@@ -7,8 +7,9 @@ import click
 
 from smeg.cli.access.history import sentence
 from smeg.cli.access.recovery_code import ask_for_code
+from smeg.cli.expiry_parameters import Ago
 from smeg.cli.output import confirm, local_time, name_and_id, print_message, sanitise
-from smeg.cli.parameters import NODE, Duration, mesh_or_dormant_argument
+from smeg.cli.parameters import NODE, mesh_or_dormant_argument
 from smeg.cli.program import report, report_with_hint, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.argument_limits import JOURNAL_SECONDS
@@ -24,8 +25,8 @@ _MAX_SHOWN_CHANGES = 30
 @click.command()
 @mesh_or_dormant_argument
 @click.argument("node", type=NODE)
-@click.option("--since", type=Duration(JOURNAL_SECONDS), metavar="TIME",
-              help="Undo what NODE has done in the last TIME, such as 2d. Go back to when you had it.")  # fmt: skip
+@click.option("--since", type=Ago(JOURNAL_SECONDS), metavar="TIME",
+              help="Undo what NODE did since TIME, such as 2d or a date. Go back to when you had it.")  # fmt: skip
 @click.option("--keep-changes", is_flag=True, help="Undo nothing, because nobody else can have used NODE.")
 @click.option("--readmit", multiple=True, metavar="NAME",
               help="Give this removed machine its access back, or `all`, or `none`. Repeatable.")  # fmt: skip
@@ -73,6 +74,8 @@ def recover(
     result = settings.ask(RECOVER(request if since is None else {**request, "time": preview["time"]}))
     show_done(settings, result, f"{result['name']} is locked out of {result['mesh']}, and this machine is an admin")
     if settings.machine_format is None:
+        if result["undone"]:
+            report("next", "repeat those of the undone changes that were your own")
         report("next", "`smeg-cli invite --code` joins your new machine, and `smeg-cli admin add NAME` promotes it")
 
 
@@ -82,11 +85,12 @@ def _show_preview(preview: Recovered, err: bool = False) -> None:
 
     undone = preview["undone"]
     since = local_time(preview["time"])
-    say(f"This undoes what {preview['name']} has signed since {since}:" if undone else "No signed change is undone.")
+    say(f"This evicts {preview['name']}, cancels its tokens, and makes this machine an admin.")
+    say(f"It undoes what {preview['name']} has signed since {since}:" if undone else "No signed change is undone.")
     if len(undone) > _MAX_SHOWN_CHANGES:
         say(f"{len(undone) - _MAX_SHOWN_CHANGES} earlier changes, which --dry-run --json lists", "  ")
     for row in undone[-_MAX_SHOWN_CHANGES:]:
-        say(sentence(row), "  ")
+        say(sentence(row), f"  {local_time(row['at'])}  ")
     if preview["removed"]:
         say(f"These lose their access: {', '.join(preview['removed'])}")
     if preview["returning"]:

@@ -5,7 +5,7 @@ Unlike `up`, it gives no firewall advice: the new members join through ssh, and 
 
 import os
 
-from smeg.cli.parameters import eviction_message
+from smeg.cli.parameters import eviction_problem
 from smeg.cli.parameters import name as validate_name
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings, DaemonClient
@@ -28,7 +28,7 @@ def needs_up(settings: CliSettings, local: DaemonClient, name: str | None) -> bo
             hint = "run this command with sudo to start smeg-node"
             raise LocalError(error.problem.code, error.problem.message, hint) from None
     else:
-        if meshes or eviction_message(settings):
+        if meshes or eviction_problem(settings):
             return False
     if name is not None:
         validate_name(name)

@@ -14,7 +14,7 @@ from typing import Any, Literal, NamedTuple, NotRequired
 from smeg.cli.membership import token_cache
 from smeg.cli.membership.join import report_clock_skew
 from smeg.cli.membership.mesh_name_conflict import handle_mesh_name_conflict
-from smeg.cli.parameters import eviction_message
+from smeg.cli.parameters import eviction_problem
 from smeg.cli.settings import CliSettings
 from smeg.cli.setup.mesh_wait import START_TIMEOUT_SECONDS, await_active_meshes
 from smeg.client.codes.short_codes import Code
@@ -222,9 +222,9 @@ def existing_mesh(row: MeshRow, has_joined: bool) -> MeshSetup:
 
 
 def check_not_evicted(settings: CliSettings) -> None:
-    if reason := eviction_message(settings):
-        hint = "ask an admin for a code, or create a mesh of your own with `smeg-cli up --mesh NAME`"
-        raise LocalError("evicted", reason, hint)
+    if evicted := eviction_problem(settings):
+        hint = f"{evicted['hint']}; or create a mesh of your own with `smeg-cli up --mesh NAME`"
+        raise LocalError("evicted", evicted["message"], hint)
 
 
 def _check_no_damaged_mesh(settings: CliSettings) -> None:

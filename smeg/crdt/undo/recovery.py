@@ -23,7 +23,7 @@ from smeg.model.membership.name_resolution import Candidate, NameResolver, ambig
 from smeg.model.storage.journal import Past
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.problems.clock_check import check_clock, utc_text
-from smeg.util.notation import first_few
+from smeg.util.notation import duration_text, first_few
 from smeg.util.replacing import replace
 
 MAX_UNDONE_ROWS = 1000
@@ -124,9 +124,13 @@ def _check_journal(timeline: Timeline, lost: _LostAdmin, force: bool) -> None:
         )
         raise LocalError("journal-full", message, f"give an earlier time, or {elsewhere}")
     if past.then is None:
-        begins = f"begins at {utc_text(past.begins)}" if past.begins and past.begins > past.time else "is incomplete"
-        message = f"the journal of this node {begins}, so it lacks the state at {when}"
-        raise LocalError("journal-too-short", message, f"{elsewhere} that has run 2.1 for longer, or give a later time")
+        hint = f"{elsewhere} that has run 2.1 for longer"
+        extent = "is incomplete"
+        if past.begins and past.begins > past.time:
+            extent = f"begins at {utc_text(past.begins)}"
+            hint += f"; if you still had {lost.name} then, give --since {duration_text(timeline.wall - past.begins)}"
+        message = f"the journal of this node {extent}, so it lacks the state at {when}"
+        raise LocalError("journal-too-short", message, hint)
     if timeline.may_lack_changes(lost.node) and not force:
         message = f"this node was cut off from the mesh at {when}, so it would also undo earlier changes of {lost.name}"
         raise LocalError("was-cut-off", message, f"{elsewhere}, or add --force and check the preview")
@@ -138,7 +142,7 @@ def _check_own_access(forecast: Forecast, lost: _LostAdmin) -> None:
         message = (
             f"this node would be no member without the changes of {lost.name}, or has no access for another reason"
         )
-        raise LocalError("undo-self", message, "run this on a machine that was a member at that time, and give --since")
+        raise LocalError("undo-self", message, "run this on a machine that was a member before the theft, and still is")
 
 
 def _refused(candidates: list[Returning], request: RecoverRequest) -> list[Returning]:
@@ -174,6 +178,9 @@ def _as_row(one: Returning) -> ReturningRow:
 
 
 def _warnings(forecast: Forecast, lost: _LostAdmin) -> Iterator[Problem]:
+    if count := forecast.timeline.count_root_signatures():
+        message = f"the root key has signed {count} documents since then, such as for `admin add`, and these stay valid"
+        yield Problem("root-used", message, "if that was not you, the thief has the root key: create a new mesh")
     yield from forecast.inherited_changes()
     nodes = (*forecast.timeline.inventory.nodes.items(), *forecast.inventory.nodes.items())
     older = {each.name for key, each in nodes if key != lost.node and not follows_undo(each.member.record)}

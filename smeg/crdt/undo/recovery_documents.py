@@ -32,7 +32,7 @@ from smeg.model.settings.setting_versions import vector_of
 from smeg.util.replacing import replace
 
 _LOST = "lost or stolen"
-_NOT_READMITTED = "not readmitted by a recovery"
+_NOT_READMITTED = "kept out by a recovery"
 
 
 class RecoverySigner:

@@ -6,7 +6,7 @@ from functools import cached_property
 from smeg.crdt.document_store import DocumentStore
 from smeg.crdt.inventory import Inventory
 from smeg.crdt.store_views import inventory_of
-from smeg.documents.certificates import Role
+from smeg.documents.certificates import AdminCertificate, Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.model.storage.journal import Past
@@ -44,6 +44,12 @@ class Timeline:
         store.roster.expire(self.wall)
         return store
 
+    def count_root_signatures(self) -> int:
+        """The number of admins' certificates and decisions that the root key has signed since."""
+        if self.then is None:
+            return 0
+        return len(_signed_by_root(self.now) - _signed_by_root(self.then))
+
     def may_lack_changes(self, admin_node: NodeKey) -> bool:
         """Whether this node was cut off at that time from a peer that may have known more. Without one, all that it
         may have missed is on the admin's own machine."""
@@ -60,3 +66,10 @@ class Timeline:
         was_evicted = certified is not None and self.then is not None and self.then.roster.is_evicted(certified)
         leave = self.now.replica.leaves.get(node)
         return was_evicted or (leave is not None and leave.at < self.past.time and self.now.roster.is_removed(node))
+
+
+def _signed_by_root(store: DocumentStore) -> set[bytes]:
+    admins = {key: each for key, each in store.chain.issuers.items() if isinstance(each, AdminCertificate)}
+    of_root = {key for key, each in admins.items() if each.key == each.root}
+    decisions = {each.hash for each in store.replica.admin_documents.values() if each.by in of_root}
+    return decisions | (admins.keys() - of_root)
