@@ -6,7 +6,7 @@ stays listed. An attempt has failed if its row in `tried` is the newer one. Ages
 
 | Set, for each of the two points and IP versions | Contents |
 |---|---|
-| `tried4` | the rows for the destinations that this host protects |
+| `tried4` | the rows for the destinations that this host protects, and for its devices' IPv4 into the mesh |
 | `tried_beyond4` | the sources of all other packets, such as an exit node's users; never their destinations |
 | `tried_budget4` | a token bucket for each source's new rows, so that a port scan hides nobody else |
 | `tried_lost4` | the sources that have lost a row to their budget, or to a full set |
@@ -67,6 +67,8 @@ def log_chains(interfaces: Collection[str], protected: Collection[Entity], gossi
     ifnames = "{ " + ", ".join(f'"{each}"' for each in interfaces if each) + " }"
     hosts = [each for each in protected if each.kind is not Kind.NETWORK]
     subnets = [each for each in protected if each.kind is Kind.NETWORK]
+    devices = [each for each in protected if each.kind is Kind.DEVICE]
+    into_mesh = f"oifname {ifnames} meta mark != {EXIT_MARK:#x}"
     chains = []
     for point, priority in _PRIORITIES.items():
         # One-way UDP stays in `ct state new`, but only its first packet is unconfirmed.
@@ -82,7 +84,8 @@ def log_chains(interfaces: Collection[str], protected: Collection[Entity], gossi
         forwarded = [
             *_dispatch(point, hosts),
             f"icmpv6 id {ECHO_ID} accept",
-            f"oifname {ifnames} meta mark != {EXIT_MARK:#x} accept",  # Its destination records it.
+            *(f"{into_mesh} {rule}" for rule in _from_devices(point, devices)),
+            f"{into_mesh} accept",  # Its destination records it.
             # A shared subnet may cover addresses that are routed into a mesh.
             *(f"oifname != {MESHES} {rule}" for rule in _dispatch(point, subnets)),
         ]
@@ -99,6 +102,12 @@ def _dispatch(point: str, entities: Collection[Entity]) -> Iterator[str]:
     for version, ip in FAMILIES.items():
         if found := collapsed((network for each in entities for network in each.networks), version):
             yield f"ct original {ip} daddr {{ {', '.join(map(str, found))} }} goto {point}_row{version}"
+
+
+def _from_devices(point: str, devices: Collection[Entity]) -> Iterator[str]:
+    """A peer filters the IPv4 packets of its devices (`senders.py`), so no destination sees those that it refuses."""
+    if found := collapsed((network for each in devices for network in each.networks), 4):
+        yield f"ct original ip saddr {{ {', '.join(map(str, found))} }} goto {point}_row4"
 
 
 def _row_rules(point: str, version: int) -> list[str]:

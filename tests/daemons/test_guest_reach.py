@@ -73,6 +73,10 @@ def test_her_laptop_and_her_phone_reach_only_her_reach(world):
         expect(host, at_nas, "nas")
         expect_never(host, at_admin)
         assert not any(pings(host, address) for address in at_nas)
+    phone = hers[1]
+    phone.run(["curl", "--noproxy", "*", "-sm3", f"http://{at_nas[1]}:83/"], check=False)  # Her peer refuses IPv4.
+    logged = admin.ask_in_process("connections", MESH, "--from", "phone")["connections"]
+    assert [(row["port"], row["result"]) for row in logged if row["to"] == "nas"] == [("83/tcp", "denied")]
     expect(nas.host, at_admin, "admin")
     expect(nas.host, addresses(admin, "laptop"), "laptop")
     expect(nas.host, at_phone, "phone")

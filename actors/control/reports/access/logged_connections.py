@@ -1,7 +1,7 @@
 """Names the rows of a member's connection log, and judges them with the evaluator of `why`.
 
 The member is not trusted. Its addresses are parsed, and never shown as sent. A row is dropped if it is malformed, or if
-the member does not protect its destination, so a member can lie only about itself.
+the member neither protects its destination nor has refused its own device. So it can lie only about what it enforces.
 """
 
 from collections.abc import Iterable, Iterator
@@ -58,7 +58,7 @@ class LogJudge:
         if address is None or not services:
             return None
         source = self._source(address)
-        destination = self._destination(source, row["destination"])
+        destination = self._destination(source, row)
         if destination is None:
             return None
 
@@ -85,13 +85,17 @@ class LogJudge:
         owners = (each for each in self._evaluator.sides_at(address, is_source=True) if each.index is not None)
         return next(owners, nobody)
 
-    def _destination(self, source: Side, text: str) -> Side | None:
-        if not text:
+    def _destination(self, source: Side, row: LoggedRow) -> Side | None:
+        if not row["destination"]:
             return self._internet
-        address = _host(text)
+        address = _host(row["destination"])
+        is_own_device = source.entity.kind is Kind.DEVICE and source.entity.is_protected_by(self._node)
+        # Of a connection that the peer lets through, only the destination knows the outcome.
+        is_refused_by_peer = is_own_device and row["outcome"] == "failed"
         for side in self._evaluator.sides_at(address, is_source=False) if address else ():
             reached = self._evaluator.destination_for(source.entity, side)
-            if reached.entity.kind is not Kind.INTERNET and reached.entity.is_protected_by(self._node):
+            is_enforced_here = is_refused_by_peer or reached.entity.is_protected_by(self._node)
+            if reached.entity.kind is not Kind.INTERNET and is_enforced_here:
                 return reached
         return None
 
