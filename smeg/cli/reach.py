@@ -1,15 +1,33 @@
 """Declares `--reach` of `smeg-cli invite` and `device add`, and reports its effect."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
+from functools import wraps
+from typing import Any
 
 import click
 
+from smeg.cli.outdated_devices import noting_outdated_devices
 from smeg.cli.program import report
+from smeg.cli.settings import CliSettings
 
-reach_option = click.option(
+_option = click.option(
     "--reach", multiple=True, metavar="NAME[:PORTS]",
     help="Make the --owner a guest who reaches only this, such as nas:ssh; can be repeated.",
 )  # fmt: skip
+
+
+def reach_option(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Add `--reach` to a command that has MESH. A wider reach may outdate the files of the owner's other devices."""
+
+    @wraps(command)
+    def with_reach(*args: Any, **values: Any) -> Any:
+        if not values["reach"]:
+            return command(*args, **values)
+        settings = click.get_current_context().ensure_object(CliSettings)
+        with noting_outdated_devices(settings, values["mesh"]):
+            return command(*args, **values)
+
+    return _option(with_reach)
 
 
 def report_reach(owner: str | None, reach: list[str]) -> None:

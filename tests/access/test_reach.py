@@ -210,3 +210,14 @@ def test_her_file_routes_no_subnet_outside_her_reach(admin, monkeypatch):
     for item, routed in (("172.16.0.9:80", "172.16.0.9/32"), ("all", "172.16.0.0/16")):
         admin.does("grant", "--owner", "priya", "--reach", item)
         assert routed in admin.does("device", "renew", "phone", "--public-key", admin.new_key())["configuration"]
+
+
+def test_the_command_that_outdates_the_file_of_her_device_says_so(admin, monkeypatch):
+    monkeypatch.setattr(DeviceFiles, "_unmapped_subnets", [IPv4Network("172.16.0.0/16")])
+    add_phone(admin, *INVITE[1:])
+    commands = ("grant",), ("invite",), ("device", "add", "tablet", "--public-key", admin.new_key())
+    for number, command in enumerate(commands, 1):
+        done = admin.cli(*command, "--owner", "priya", "--reach", f"172.16.0.{number}:80")
+        assert "phone needs a new file for this; run `smeg-cli device renew phone`" in " ".join(done.stderr.split())
+        admin.world.run(2)
+    assert "new file" not in admin.cli("grant", "--owner", "priya", "--reach", "nas:80").stderr

@@ -132,7 +132,8 @@ def test_a_bridge_and_a_subnet_stay_open_to_all_but_her(world):
         assert fetch(host, PRINTER) != "printer"
         assert fetch(host, *at_far) != "far"
 
-    admin.cli_in_process("grant", MESH, *PRIYA, "--reach", "mesh:work", "--reach", f"{PRINTER}:8000")
+    granted = admin.cli_in_process("grant", MESH, *PRIYA, "--reach", "mesh:work", "--reach", f"{PRINTER}:8000")
+    assert "phone needs a new file" in granted.stderr
     expect(laptop.host, at_far, "far")
     expect(laptop.host, [PRINTER], "printer")
     admin.cli_in_process("revoke", MESH, *PRIYA, "--reach", "mesh:work")

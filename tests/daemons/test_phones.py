@@ -166,7 +166,8 @@ def test_a_network_that_a_file_does_not_cover_is_named_on_any_member_and_is_in_t
         return {row["name"]: row["outdated"] for row in places.spare.call("list-devices", mesh=MESH)["devices"]}
 
     wait_for_value("the reasons", reasons, {"phone": [], "tablet": []}, 20)
-    places.gate.cli("share", "192.168.1.0/24", "--site", "office", "--as", "172.21.5.0/24")
+    shared = places.gate.cli("share", "192.168.1.0/24", "--site", "office", "--as", "172.21.5.0/24")
+    assert "note: tablet needs a new file" in shared.stderr
     expected = {"phone": [], "tablet": ["its file has no route to 172.21.5.0/24"]}
     wait_for_value("the reasons", reasons, expected, 20)
     wait_for("its peer knows", lambda: "172.21.5.0/24" in str(places.first.call("shares")), 20)

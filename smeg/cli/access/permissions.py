@@ -1,6 +1,8 @@
 """Implements `smeg-cli grant` and `revoke`, which change the permissions, ACL tags and expiry of a member, or the
 reach of a guest."""
 
+from contextlib import nullcontext
+
 import click
 
 from smeg.cli.expiry_parameters import LASTS
@@ -9,6 +11,7 @@ from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.membership.removal_warnings import report_cancelled_tokens, warn_of_lost_devices
 from smeg.cli.mesh_of_machine import mesh_of_machine
 from smeg.cli.network_parameters import prefix, tag
+from smeg.cli.outdated_devices import noting_outdated_devices
 from smeg.cli.output import local_time, name_and_id
 from smeg.cli.parameters import NODE, ReplaceableArgument, owner_option
 from smeg.cli.program import report, report_with_hint, with_settings
@@ -58,7 +61,8 @@ def grant(
     """
     if reach:
         change = _reach_change(mesh, owner, reach, node or prefixes or exit_ or role or tags or lasts)
-        settings.show(grant_reach(settings.ask, change), _show_reach)
+        with noting_outdated_devices(settings, mesh):
+            settings.show(grant_reach(settings.ask, change), _show_reach)
         return
     if not (prefixes or exit_ or role or tags or lasts or owner):
         raise click.UsageError("say what to allow: --prefix, --exit, --role, --tag, --owner or --lasts")
@@ -73,7 +77,9 @@ def grant(
         request["never_expires"] = True
     elif lasts:
         request["lasts"] = lasts
-    settings.show(settings.ask(GRANT(request)), lambda result: _show_permissions(request, result))
+    may_add_routes = prefixes or owner  # A guest's device has the reach of its owner.
+    with noting_outdated_devices(settings, mesh) if may_add_routes else nullcontext():
+        settings.show(settings.ask(GRANT(request)), lambda result: _show_permissions(request, result))
 
 
 @click.command()

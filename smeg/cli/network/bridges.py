@@ -4,6 +4,7 @@ from collections import Counter
 
 import click
 
+from smeg.cli.outdated_devices import noting_outdated_devices
 from smeg.cli.output import show_rows
 from smeg.cli.parameters import MESH
 from smeg.cli.program import report, report_with_hint, shared_options, with_settings
@@ -41,7 +42,8 @@ def on(settings: CliSettings, meshes: tuple[str, ...]) -> None:
     All bridged meshes reach each other, also those from an earlier `bridge on`. A mesh that is joined later stays
     isolated.
     """
-    settings.show(switch_bridge(settings.ask, {"on": True, "meshes": list(meshes)}), _show_change)
+    with noting_outdated_devices(settings):
+        settings.show(switch_bridge(settings.ask, {"on": True, "meshes": list(meshes)}), _show_change)
 
 
 @bridge.command()

@@ -12,6 +12,7 @@ from ipaddress import ip_network
 import click
 
 from smeg.cli.network_parameters import network
+from smeg.cli.outdated_devices import noting_outdated_devices
 from smeg.cli.output import Cell, show_rows
 from smeg.cli.parameters import name
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, show_done, with_settings
@@ -63,11 +64,10 @@ def share(
         report("note", f"an IPv6 subnet has no site, so site:{site} does not cover {net} in access rules")
     is_interactive = not yes and settings.machine_format is None and all(map(os.isatty, (0, 1, 2)))
     warn = partial(_warn_and_confirm, is_interactive)
-    result = share_network(
-        settings.ask, net, site, translate=translate, mapped_subnet=mapped_subnet or "", both_ways=both_ways, warn=warn
-    )
     undo = f"smeg-cli unshare {net}"
-    settings.show({**result, "undo": undo}, lambda _: _show_shared(result, undo))
+    with noting_outdated_devices(settings):
+        result = share_network(settings.ask, net, site, translate, mapped_subnet or "", both_ways, warn)
+        settings.show({**result, "undo": undo}, lambda _: _show_shared(result, undo))
     return UNHEALTHY if result["problems"] else 0
 
 
