@@ -125,7 +125,10 @@ class RequestWorld(AdminsWorld):
 
     def state(self) -> dict[str, object]:
         """What users see of the mesh, without the keys and times that differ from run to run."""
-        return {host.name: _seen_by(host) for host in (self.admin, self.member) if host.disk.load().meshes}
+        members = (
+            host for host in (self.admin, self.member) if any(not each.dormancy for each in host.disk.load().meshes)
+        )
+        return {host.name: _seen_by(host) for host in members}
 
 
 def _seen_by(host: Member) -> dict[str, object]:

@@ -22,6 +22,8 @@ ABOUT_THE_HOST = {
 """The commands that change no document of an existing mesh. Their actor reads and changes in a single step."""
 WITH_A_PEER = {"ask-peer", "publish-code"}
 """Steps that need a peer's real Control actor or gossip port. test_admin_behind_nat.py runs them at once."""
+FROM_THE_JOURNAL = {"recover"}
+"""It needs a second admin and a past. tests/recovery runs other commands between its preview and its end."""
 ANSWERS_MEANWHILE = {"leave-mesh": ["mesh-not-ready"], "rotate-key": ["key-changing", False]}
 """These requests go on after their turn. Until then, another request may get such an answer and change nothing."""
 
@@ -43,7 +45,7 @@ def in_turn(names: Sequence[str], seed: int, order: Sequence[int]) -> Outcome:
 def test_every_changing_command_has_a_request() -> None:
     changing = [each for each in COMMANDS if each.effect != "read"]
     assert not [each.name for each in changing if each.actor == "mesh" and each.name in ABOUT_THE_HOST]
-    assert {each.name for each in changing} - ABOUT_THE_HOST - WITH_A_PEER == {
+    assert {each.name for each in changing} - ABOUT_THE_HOST - WITH_A_PEER - FROM_THE_JOURNAL == {
         each.command for each in REQUESTS.values()
     }
 
