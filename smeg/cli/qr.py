@@ -1,6 +1,8 @@
-"""Draws QR codes on a terminal with Unicode half blocks."""
+"""Draws QR codes on a terminal with Unicode block elements."""
 
 import sys
+import unicodedata
+from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from shutil import get_terminal_size
 
@@ -16,6 +18,8 @@ _WHITE_ON_BLACK = "\x1b[38;5;231;48;5;16m"
 _RESET = "\x1b[0m"
 _BLOCKS = ("█▀", "▄ ")
 """One character shows two QR modules (pixels). Indexed by whether the upper one is dark, then the lower one."""
+_OLDER_BLOCKS = {"": " ", "135": "▌", "246": "▐", "123456": "█"}
+"""The sextants that Unicode has under other names."""
 
 
 def print_qr_code(text: str) -> None:
@@ -30,15 +34,35 @@ def print_qr_code(text: str) -> None:
     # In a narrow window the margin shrinks, but to no less than one module.
     window = get_terminal_size()
     room_on_each_side = (window.columns - len(code.matrix)) // 2
-    margin = min(_MARGIN_MODULES, max(1, room_on_each_side))
+    is_dense = room_on_each_side < 1
+    margin = _MARGIN_MODULES if is_dense else min(_MARGIN_MODULES, room_on_each_side)
     rows = [list(row) for row in code.matrix_iter(border=margin)]
+    lines = list(_in_sextants(rows) if is_dense else _in_half_blocks(rows))
+    click.echo("\n".join(f"{_WHITE_ON_BLACK}{line}{_RESET}" if uses_colour() else line for line in lines))
 
+    if not sys.stdout.isatty():
+        return
+    columns = len(lines[0])
+    if columns > window.columns or len(lines) > window.lines:
+        report("note", f"the QR code needs {columns} columns and {len(lines)} lines: enlarge the window, or zoom out")
+    if is_dense:
+        report("note", f"if the font lacks these blocks, make a new code in a window with {len(rows)} columns")
+
+
+def _in_half_blocks(rows: Sequence[Sequence[int]]) -> Iterator[str]:
     blank_row = rows[0]  # It is part of the margin.
-    lines = []
     for upper_row, lower_row in zip_longest(rows[::2], rows[1::2], fillvalue=blank_row):
-        line = "".join(_BLOCKS[upper][lower] for upper, lower in zip(upper_row, lower_row, strict=True))
-        lines.append(f"{_WHITE_ON_BLACK}{line}{_RESET}" if uses_colour() else line)
-    click.echo("\n".join(lines))
+        yield "".join(_BLOCKS[upper][lower] for upper, lower in zip(upper_row, lower_row, strict=True))
 
-    if sys.stdout.isatty() and (len(rows) > window.columns or len(lines) > window.lines):
-        report("note", f"the QR code needs {len(rows)} columns and {len(lines)} lines: enlarge the window, or zoom out")
+
+def _in_sextants(rows: Sequence[Sequence[int]]) -> Iterator[str]:
+    """Two by three modules in a character. Quadrants would be twice as high as wide, which some scanners refuse."""
+    padded = [(*row, 0) for row in (*rows, *[rows[0]] * (-len(rows) % 3))]  # A code's width is odd.
+    for top in range(0, len(padded), 3):
+        cells = ([row[x] for row in padded[top : top + 3] for x in (left, left + 1)] for left in range(0, len(rows), 2))
+        yield "".join(map(_sextant, cells))
+
+
+def _sextant(are_dark: Sequence[int]) -> str:
+    light = "".join(str(number) for number, is_dark in enumerate(are_dark, 1) if not is_dark)
+    return _OLDER_BLOCKS.get(light) or unicodedata.lookup(f"BLOCK SEXTANT-{light}")
