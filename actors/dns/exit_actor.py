@@ -4,6 +4,7 @@
    port 53 of this node. So this actor does not conflict with a DNS server on the host.
 2. An `ExitDnsListener` is bound to each mesh interface.
 3. `route_query` picks who answers: the mesh zone (for devices), or another server, which `DnsForwarder` asks.
+4. The spare of a device with automatic failover leaves that to the first peer, or leads the device through itself.
 
 A device runs plain WireGuard, and reaches the mesh through its primary peer or a spare peer. A remote
 device was added by an admin on another machine, and gets no more from this host than a member does.
@@ -11,7 +12,7 @@ device was added by an admin on another machine, and gets no more from this host
 
 import errno
 import socket
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from ipaddress import IPv6Address
@@ -34,6 +35,7 @@ from actors.dns.forwarding import (
     ToSplitDns,
     internet_server,
 )
+from actors.dns.passed_queries import PassedQueries
 from actors.dns.query_routing import Device, DisabledDevice, ExitUser, FromZone, Reply, route_query
 from actors.dns.upstream_health import UpstreamHealth
 from actors.dns.upstream_members import member_at, upstream_members
@@ -44,8 +46,9 @@ from smeg import messages as m
 from smeg.config.values import PUBLIC_DNS_SERVER
 from smeg.dns.dns_messages import fresh_query
 from smeg.dns.exit_queries import HiddenMeshes, all_meshes_hidden, hidden_meshes
+from smeg.dns.spare_answers import through_spare
 from smeg.dns.zone import Zone
-from smeg.documents.addresses import node_id, overlay_address
+from smeg.documents.addresses import node_id, overlay_address, overlay_prefix
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, node_key
 from smeg.edges.dns.nameservers import PORT, Server, libc_servers, servers_in_all_files
@@ -113,7 +116,10 @@ class ExitDnsActor(Actor[Inbox, Outbox]):
         self._device_names = NamesForDevices(self._zone.apex)
         self._devices: dict[str, dict[Address, device_list.Device]] = {}
         self._disabled_devices: dict[str, set[Address]] = {}
+        self._standby: dict[str, Container[bytes]] = {}
         self._facts: dict[str, MeshFacts] = {}
+        self._liveness: dict[str, m.LivenessChanged] = {}
+        self._passed = PassedQueries(runtime.entropy, lambda message: self.emit([message]))
         self._trusts_other_peers = trusts_other_peers
         self._device_services: dict[str, m.DeviceServices] = {}  # What this host offers devices: DNS, internet.
 
@@ -143,19 +149,28 @@ class ExitDnsActor(Actor[Inbox, Outbox]):
                 self._forwarder.receive(now)
                 for bound in self._bound.values():
                     for received in bound.listener.receive(now):
-                        self._answer(received, bound, now)
+                        self._receive(received, bound.mesh, now)
                 return []
+            case m.Received(mesh):
+                passed = self._passed.receive(message)
+                if passed is not None and self._is_from_spare(passed, message):
+                    self._receive(passed, mesh, now)
+                return []
+            case m.LivenessChanged(mesh):
+                self._liveness[mesh] = message
             case m.InterfaceReady(mesh):
                 self._ready_interfaces[mesh] = message
                 self._check_at = now
             case m.MeshStopped(mesh):
                 for by_mesh in (self._ready_interfaces, self._devices, self._facts, self._device_services):
                     by_mesh.pop(mesh, None)
-                self._disabled_devices.pop(mesh, None)
+                for of_devices in (self._disabled_devices, self._standby, self._liveness):
+                    of_devices.pop(mesh, None)
                 self._check_at = now
             case m.DevicesServed(mesh, devices):
                 self._devices[mesh] = {overlay_address(mesh, each.wireguard): each for each in devices if each.details}
                 self._disabled_devices[mesh] = {overlay_address(mesh, each.wireguard) for each in message.disabled}
+                self._standby[mesh] = message.standby
             case m.FactsChanged(mesh, facts):
                 self._facts[mesh] = facts
                 self._upstream_members = None
@@ -182,6 +197,8 @@ class ExitDnsActor(Actor[Inbox, Outbox]):
                 self._hidden.clear()
 
     def act(self, schedule: Schedule) -> Iterable[Outbox]:
+        for mesh, unanswered in self._passed.take_unanswered(self._is_offline, schedule):
+            self._answer(unanswered, mesh, schedule.now)
         self._forwarder.act(schedule)
         self._send_health_probes(schedule)
         for bound in self._bound.values():
@@ -255,12 +272,52 @@ class ExitDnsActor(Actor[Inbox, Outbox]):
                     found[socket.if_nametoindex(name)] = (mesh, name)
         return found
 
-    def _answer(self, received: RedirectedQuery, bound: _BoundInterface, now: float) -> None:
+    def _receive(self, received: RedirectedQuery, mesh: str, now: float) -> None:
+        first_peer = self._first_peer_on_standby(mesh, received.client)
+        if first_peer is None or self._is_offline(mesh, first_peer):
+            self._answer(received, mesh, now)
+        elif self._rate_limit.take(received.client.packed, now) and self._pending.admit(received):
+            self._passed.pass_on(mesh, first_peer, replace(received, reply=partial(self._pending.reply, received)), now)
+        else:
+            received.reply(None)
+
+    def _backed_up_device(self, mesh: str, client: Address) -> device_list.Device | None:
+        """The client, if it is a device with automatic failover whose spare this node is."""
+        device = self._devices.get(mesh, {}).get(client)
+        return device if device is not None and device.has_failover and device.primary_peer is not None else None
+
+    def _first_peer_on_standby(self, mesh: str, client: Address) -> NodeKey | None:
+        device = self._backed_up_device(mesh, client)
+        return device.primary_peer if device is not None and device.wireguard in self._standby[mesh] else None
+
+    def _is_offline(self, mesh: str, peer: NodeKey) -> bool:
+        return mesh in self._liveness and peer in self._liveness[mesh].offline
+
+    def _is_from_spare(self, passed: RedirectedQuery, message: m.Received) -> bool:
+        device = self._devices.get(message.mesh, {}).get(passed.client)
+        if device is None or device.details is None or device.primary_peer is not None:
+            return False
+        return device.details.failover and device.details.spare == message.sender
+
+    def _carries(self, mesh: str, client: Address) -> bool:
+        """Whether this node, as the spare, has taken the device over, or will as soon as it sees its session."""
+        device = self._backed_up_device(mesh, client)
+        if device is None:
+            return False
+        pruned = self._liveness[mesh].pruned if mesh in self._liveness else ()
+        return device.wireguard not in self._standby[mesh] or device.primary_peer in pruned
+
+    def _reply_through_spare(self, received: RedirectedQuery, facts: MeshFacts, answer: bytes | None) -> None:
+        received.reply(answer and through_spare(answer, facts.network, overlay_prefix(facts.mesh)))
+
+    def _answer(self, received: RedirectedQuery, mesh: str, now: float) -> None:
         """Answer a query, forward it, or drop it by replying with None."""
-        client = self._admit_client(received, bound.mesh, now)
+        client = self._admit_client(received, mesh, now)
         if client is None:
             received.reply(None)
             return
+        if self._carries(mesh, received.client) and mesh in self._facts:
+            received = replace(received, reply=partial(self._reply_through_spare, received, self._facts[mesh]))
         match choice := route_query(received.raw, client):
             case Reply(raw):
                 received.reply(raw)

@@ -1,5 +1,7 @@
 """Declares what this actor receives and sends."""
 
+from typing import Annotated
+
 from actors.runtime.mailbox import Direct
 from smeg import messages as m
 
@@ -11,7 +13,8 @@ type Inbox = (
     | m.InterfaceReady
     | m.SleptOrMoved
     | m.ZoneUpdate
+    | Annotated[m.Received, m.Channel.DEVICE_DNS]
     | Direct[m.Readable]
     | Direct[m.Tick]
 )
-type Outbox = m.ExitDegraded | m.ExitDnsServed
+type Outbox = m.ExitDegraded | m.ExitDnsServed | m.SendMember

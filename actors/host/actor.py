@@ -323,10 +323,8 @@ class HostActor(Actor[Inbox, Outbox]):
             if priority is not None:
                 preempted_priority[family] = priority
 
-        # The test for stateless address rewriting (1:1 NAT) runs `nft`, so hosts that do not need it skip it.
-        is_provider = any(mesh.service_addresses for mesh in self._meshes.on_host())
-        needs_rewriting = is_provider or bool(self._meshes.settings.shared.ipv4)
-        can_rewrite = needs_rewriting and self._reconciler.tables.can_rewrite_packets()
+        # The test for stateless address rewriting (1:1 NAT) runs `nft`, so a host without a mesh skips it.
+        can_rewrite = bool(self._meshes.on_host()) and self._reconciler.tables.can_rewrite_packets()
         return replace(facts, preempted_priority=preempted_priority, can_rewrite_packets=can_rewrite)
 
     def _log_sysctl(self, name: str, before: str, value: str, is_repair: bool) -> None:

@@ -93,7 +93,12 @@ def device_services(layout: Layout, mesh: MeshOnHost, problem: Problem | None = 
     falls_back_to_direct = layout.settings.exit.or_direct and not exit_interface
     is_direct = layout.is_exit and may_be_exit and (falls_back_to_direct or not uses_exit)
     forwards_ipv6 = layout.settings.forwarding is not Mode.NONE or forwards(layout.facts.sysctls, mesh.interface, 6)
-    return m.DeviceServices(mesh.id, exit_interface, is_direct, may_be_exit, problem, forwards_ipv6=forwards_ipv6)
+    can_fail_over = layout.facts.can_rewrite_packets
+    is_ready = problem is None and mesh.answers_dns
+    ready = frozenset((*mesh.devices, *layout.confined) if is_ready else ())
+    return m.DeviceServices(
+        mesh.id, exit_interface, is_direct, may_be_exit, problem, forwards_ipv6, can_fail_over, ready
+    )
 
 
 def blocked_problem(layout: Layout) -> Problem | None:

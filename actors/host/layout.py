@@ -7,6 +7,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network
 from msgspec import Struct
 
 from smeg.model.addressing.ipv4 import is_private
+from smeg.model.devices.failover import twin
 from smeg.model.host_setup.host_plan import (
     CGNAT,
     NOT_INTERNET,
@@ -300,6 +301,10 @@ class Layout(Struct, frozen=True, dict=True):
             "meshes": meshes,
             "devices": self.devices,
             "confined": self.confined,
+            "twins": _twins(each for mesh in self.meshes for each in mesh.failover_devices),
+            "own_twins": _twins(own_addresses),
+            "backed_up": [each for mesh in self.meshes for each in mesh.backed_up_devices],
+            "carried": [each for mesh in self.meshes for each in mesh.carried_devices],
             "exit_devices": self.exit_devices,
             "foreign_devices": exit_devices_added_elsewhere,
             "shared": self.remote_subnets,  # Shared by others, unlike `settings.shared`.
@@ -321,6 +326,10 @@ class Layout(Struct, frozen=True, dict=True):
             "translated": self.masqueraded,
             "closed_to_users": self.denied_to_exit_users,
         }
+
+
+def _twins(addresses: Iterable[Network]) -> list[Network]:
+    return [IPv6Network(twin(each.network_address)) for each in addresses if isinstance(each, IPv6Network)]
 
 
 def _within(network: Network, others: Iterable[Network]) -> bool:

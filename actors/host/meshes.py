@@ -7,6 +7,7 @@ from itertools import islice
 from msgspec import Struct, field
 
 from actors.host.devices import with_devices, with_ipv4_numbering
+from actors.host.failover import with_failover
 from actors.host.mailbox import Inbox
 from actors.host.misrouting import TunnelPackets
 from smeg import messages as m
@@ -41,7 +42,7 @@ class _Mesh(Struct):
     members: Members
     used_exits: tuple[NodeKey, ...] = ()
     missing_inputs: frozenset[type[Inbox]] = _ALL_INPUTS
-    devices: tuple[Device, ...] = ()
+    served: m.DevicesServed = m.DevicesServed("", ())
     routes: m.RoutesChanged | None = None
     name: str = ""
     """Empty until the mesh has started."""
@@ -53,17 +54,23 @@ class _Mesh(Struct):
         self.missing_inputs -= {m.RoutesChanged}
         self.routes = routes
         self.has_new_device = False
-        with_ipv4 = with_ipv4_numbering(_with_routes(self.on_host, routes), self.devices, routes)
-        self.on_host = with_devices(with_ipv4, self.devices)
+        self.on_host = self._with_devices(_with_routes(self.on_host, routes))
         self.used_exits = tuple(route.via for route in routes.routes if route.prefix == DEFAULT_ROUTE)
 
-    def set_devices(self, devices: tuple[Device, ...], served_elsewhere: Collection[bytes]) -> None:
-        self.has_new_device = not self.missing_inputs and len(devices) > len(self.devices)
+    @property
+    def devices(self) -> tuple[Device, ...]:
+        return self.served.clients
+
+    def set_devices(self, served: m.DevicesServed) -> None:
+        self.has_new_device = not self.missing_inputs and len(served.clients) > len(self.devices)
         self.missing_inputs -= {m.DevicesServed}
-        self.devices = devices
-        standby = frozenset(host_prefix(overlay_address(self.on_host.id, key)) for key in served_elsewhere)
-        with_ipv4 = with_ipv4_numbering(replace(self.on_host, standby_devices=standby), devices, self.routes)
-        self.on_host = with_devices(with_ipv4, devices)
+        self.served = served
+        standby = frozenset(host_prefix(overlay_address(self.on_host.id, key)) for key in served.standby)
+        self.on_host = self._with_devices(replace(self.on_host, standby_devices=standby))
+
+    def _with_devices(self, mesh: MeshOnHost) -> MeshOnHost:
+        mesh = with_devices(with_ipv4_numbering(mesh, self.devices, self.routes), self.devices)
+        return with_failover(mesh, self.served, self.routes.device_ipv4 if self.routes else {})
 
 
 class HostMeshes:
@@ -118,8 +125,8 @@ class HostMeshes:
                 self._mesh(message.mesh).missing_inputs -= {m.FilterWanted}
             case m.RoutesChanged():
                 self._mesh(message.mesh).set_routes(message)
-            case m.DevicesServed(clients=devices):
-                self._mesh(message.mesh).set_devices(devices, message.standby)
+            case m.DevicesServed():
+                self._mesh(message.mesh).set_devices(message)
             case m.ForwardingNeeded(between_members=forwards, bridges=bridges):
                 mesh = self._mesh(message.mesh)
                 mesh.missing_inputs -= {m.ForwardingNeeded}

@@ -11,7 +11,7 @@
 | 7. translate | `_translate_sources` | the same |
 | 8. kill switch | `_kill_switch`: nothing bypasses the exit node. | the same, and `loops.py` against tunnel loops |
 
-Frames that a bridge only switches skip all steps (`bridged_frames.py`).
+Frames that a bridge only switches skip all steps (`bridged_frames.py`). `failover.py` comes before and after them.
 
 | Set (`layout.py`), by its name in `nft list` | Contents |
 |---|---|
@@ -24,6 +24,8 @@ Frames that a bridge only switches skip all steps (`bridged_frames.py`).
 | `@opened`; `@inside` | interfaces on which only smegmesh enabled forwarding; LANs whose gateway is this host |
 | `@devices`; `@exit_devices` | phones and the like; those that send their internet traffic through this host |
 | `@confined` | disabled devices, of which only DNS queries pass (`confinement.py`) |
+| `@twins`; `@own_twins` | the second IPv6 addresses of devices with automatic failover, and of this host |
+| `@backed_up`; `@carried` | those devices whose spare this host is; those that it has taken over, by IPv4 |
 | `@foreign_devices` | the `@exit_devices` that were added on another machine: by their peer, or by an admin |
 | `@not_internet`; `@closed_to_users` | special-purpose networks; those that this exit node's users may not reach |
 | `@direct_dns`; `@public_links` | DNS servers that bypass the exit node; connected public networks, which do not |
@@ -50,6 +52,7 @@ from actors.host.bridged_frames import DIVERTED_CHAIN, SWITCHED, bridge_chains
 from actors.host.confinement import confining_chains
 from actors.host.devices import masquerade_devices, may_use_other_mesh_exit, skip_device_nat
 from actors.host.dropped_subnets import counting_sets
+from actors.host.failover import failover_chains
 from actors.host.forwarding import ForwardingPlan, forwards
 from actors.host.layout import Layout
 from actors.host.loops import loop_chains
@@ -124,7 +127,7 @@ def packet_path(layout: Layout) -> str:
         _guard_addresses, _remember_requests, mapped_subnet_chains, service_address_chains, _redirect_queries,
         _redirect_to_exit_dns, _redirect_containers, _mark_arriving, _mark_own, _filter_for_exit, _filter,
         rejecting_chains, _reset_captured, _translate_sources, _kill_switch, loop_chains, _count_traffic,
-        lambda _: confining_chains(), bridge_chains,
+        lambda _: confining_chains(), failover_chains, bridge_chains,
     )  # fmt: skip
     for step in steps:
         for name, hook, rules in step(layout):

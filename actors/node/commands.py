@@ -186,8 +186,10 @@ def _apply_rules(context: CommandContext, arguments: ApplyRulesRequest) -> list[
 def _describe_host_for_device(context: CommandContext, arguments: PeerHostRequest) -> list[Outbox]:
     """Reply with this host's addresses and DNS setup, for the WireGuard file of a device."""
     mesh = context.meshes.find_running(arguments["mesh"]).stored
-    forwards_ipv6 = context.devices.services(mesh).forwards_ipv6
-    host = read_peer_host(context.factory.config, forwards_ipv6, context.devices.offers_exit(mesh))
+    services = context.devices.services(mesh)
+    host = read_peer_host(context.factory.config, services.forwards_ipv6, context.devices.offers_exit(mesh))
+    if "device" in arguments and services.ready is not None:
+        host["is_ready"] = any(str(each.network_address) == arguments["device"] for each in services.ready)
     return [m.Reply(context.request.request_id, without_lan(host) if arguments.get("remote") else host)]
 
 

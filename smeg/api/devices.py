@@ -14,7 +14,7 @@ from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field, svg
 from smeg.client.device_peers import choose_peer
 from smeg.client.device_warnings import default_endpoint_warning
-from smeg.client.devices import NewDeviceFields, NewFiles, locate_device, new_device
+from smeg.client.devices import NewDeviceFields, NewFiles, locate_device, new_device, prepare_move
 from smeg.client.exported_devices import new_exported_device
 from smeg.client.wg_quick import wg_quick
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
@@ -27,6 +27,7 @@ from smeg.commands.devices import (
     DeviceArguments,
     DeviceOptions,
     ExpiringDeviceArguments,
+    PreparedMove,
     SwitchedDevice,
 )
 from smeg.commands.invitations import WithReach
@@ -90,7 +91,9 @@ def create_device_files(daemon: Daemon, arguments: AddFilesRequest) -> FilesWith
 
 class RenewFilesRequest(CreateFilesRequest):
     no_spare: NotRequired[bool]
-    """Make no second file any more. An empty `spare` does the same."""
+    """Remove the spare peer. An empty `spare` does the same."""
+    new_peer: NotRequired[Annotated[str, Constraints("name or id", example="web")] | None]
+    """Only on an admin: move the device to this peer, even if its own is gone."""
 
 
 @operation(router, Http("POST /meshes/{mesh}/devices/{name}/files", status=201, query=("qr",)))
@@ -98,10 +101,14 @@ def device_renew(daemon: Daemon, arguments: RenewFilesRequest) -> FilesWithQr:
     """Give a device a new file with a new key, and end its old key. Whatever is left out stays as it was.
     The answer has the only copy of the private key."""
     if arguments.pop("no_spare", False):
-        if arguments.get("spare"):
+        if arguments.get("spare") or arguments.get("failover"):
             raise LocalError("bad-argument", "spare and no_spare contradict each other", "give only one of them")
         arguments["spare"] = ""
-    return _create_files(daemon, arguments, renew=True)
+    move = None
+    if new_peer := arguments.pop("new_peer", None):
+        name = ".".join(filter(None, (arguments["name"], arguments.get("peer"))))
+        move = prepare_move(daemon.ask, arguments["mesh"], name, new_peer)
+    return _create_files(daemon, arguments, renew=True, move=move)
 
 
 class DeviceAtPeer(DeviceArguments, AtPeer):
@@ -144,14 +151,19 @@ def device_endpoint(daemon: Daemon, arguments: DefaultEndpointRequest) -> Defaul
 
 
 def _create_files(
-    daemon: Daemon, arguments: CreateFilesRequest, *, renew: bool, reach: list[str] | None = None
+    daemon: Daemon,
+    arguments: CreateFilesRequest,
+    *,
+    renew: bool,
+    reach: list[str] | None = None,
+    move: PreparedMove | None = None,
 ) -> FilesWithQr:
     options = CreateFilesRequest(**arguments)
     wants_qr = options.pop("qr", False)
     public_key = options.pop("public_key", None)
     lasts = options.pop("lasts", None)
     options.pop("android", False)
-    with new_device(daemon.ask, options, public_key, renew, lasts=lasts, reach=reach) as files:
+    with new_device(daemon.ask, options, public_key, renew, lasts=lasts, reach=reach, move=move) as files:
         codes: QrFields = {}
         if wants_qr and files["has_private_key"]:
             codes["qr"] = svg(files["configuration"])

@@ -11,6 +11,7 @@ from smeg.commands.devices import MIN_DEVICE_MTU, DeviceOptions, FileTemplate, P
 from smeg.config.values import parse_public_endpoint
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.errors import LocalError
+from smeg.model.devices.failover import SPARE_RANGE
 from smeg.model.devices.files import EVERYTHING, MAX_NETWORKS, MESH_DNS, NO_DNS, RANGES, FileOptions, best_endpoint
 from smeg.model.routes.load_balancing import OVERLAY_BITS
 from smeg.util.prefixes import (
@@ -20,6 +21,7 @@ from smeg.util.prefixes import (
     disjoint_from,
     intersection,
     is_within,
+    not_within,
     parse_networks,
 )
 from smeg.util.replacing import replace
@@ -101,6 +103,41 @@ class FilePlan(Struct, frozen=True, dict=True):
             message = f"the file cannot route {network}: it has {MAX_NETWORKS} networks already"
             raise LocalError("bad-argument", message, "give fewer, larger subnets")
         return replace(self, options=replace(self.options, networks=(*chosen, str(network))))
+
+    @property
+    def has_failover(self) -> bool:
+        return self.device.get("failover", False)
+
+    @property
+    def failover_endpoint(self) -> Endpoint:
+        """The spare's endpoint as an address, because the apps do not start if any endpoint fails to resolve."""
+        named = self.endpoints[1]
+        address = min(self.addresses[named], key=lambda each: each.version).network_address
+        return Endpoint(str(address), named.port)
+
+    def why_no_failover(self) -> str:
+        """Why one file cannot have two peers, whoever the second is. Empty if it can."""
+        if self.uses_exit:
+            return "only one peer can have the default route of --exit"
+        if self.dns_servers != (MESH_DNS,):
+            return "it needs the default --dns"
+        # Only within `fd00::/8` does the longest common prefix rule out the twin address as a source.
+        if outside := [
+            each for each in not_within(self.allowed_ips, parse_networks([ALL_MESHES])) if each.version == 6
+        ]:
+            return f"the file routes {outside[0]}, which is outside {ALL_MESHES}"
+        if clashing := [each for each in (*self.allowed_ips, *self.endpoint_addresses) if each.overlaps(SPARE_RANGE)]:
+            return f"it needs {SPARE_RANGE}, which overlaps {clashing[0]}"
+        return ""
+
+    def check_failover(self) -> None:
+        """Raises `LocalError`."""
+        reason = self.why_no_failover()
+        if not reason and not self.addresses[self.endpoints[1]]:
+            reason = f"{self.endpoints[1].host} does not resolve"
+        if reason:
+            error = LocalError("bad-argument", f"the device cannot fail over automatically: {reason}", "use --spare")
+            raise error.about("failover", reason)
 
     @property
     def mtu(self) -> int:

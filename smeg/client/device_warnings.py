@@ -103,6 +103,7 @@ def notes(plan: FilePlan) -> Iterator[str]:
     if not plan.uses_exit:
         yield from _routing_notes(plan)
     yield from _dns_notes(plan)
+    yield from _failover_notes(plan)
     if plan.has_host_name or (plan.is_behind_nat and not plan.is_remote):  # Most clouds have 1:1 NAT.
         yield from _outage_notes(plan)
 
@@ -163,6 +164,17 @@ def _dns_notes(plan: FilePlan) -> Iterator[str]:
         address = str(server.network_address)
         if is_private(address) and not is_reached:
             yield f"the tunnel has no route to the DNS server {address}; see `smeg-cli share` and --networks"
+
+
+def _failover_notes(plan: FilePlan) -> Iterator[str]:
+    if plan.has_failover:
+        spare = plan.device["spare"]["name"]
+        yield f"while {plan.peer['name']} is down, {spare} takes over; members are then reached only by their names"
+        if plan.failover_endpoint != plan.endpoints[1]:
+            yield f"the file has {plan.failover_endpoint.host} for {spare}; if that address changes, renew the device"
+    elif "possible_failover" in plan.device and not plan.why_no_failover():
+        option = f"--failover {plan.device['possible_failover']}"
+        yield f"while {plan.peer['name']} is down, the device has no DNS; renew it with `{option}` to avoid that"
 
 
 def _outage_notes(plan: FilePlan) -> Iterator[str]:

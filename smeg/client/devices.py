@@ -1,6 +1,6 @@
 """Adds, renews and removes devices, and builds their wg-quick config files.
 
-A device connects to the peer that added it, and can have a second file for a spare peer.
+A device connects to the peer that added it, and can have a spare peer, in the same file or a second one.
 Error codes call a device "static".
 """
 
@@ -19,7 +19,7 @@ from smeg.client.device_plan import FilePlan, plan_files
 from smeg.client.device_warnings import endpoint_warnings, notes, other_warnings
 from smeg.client.guests import add_reach, check_newcomer, guest_routes
 from smeg.client.inviting import may_be_admin
-from smeg.client.polling import poll_for
+from smeg.client.polling import poll_for, poll_with_backoff
 from smeg.client.rules_wait import await_guests_left_out
 from smeg.client.wg_quick import DeviceFile
 from smeg.commands.admins import ADMIN_LIST
@@ -31,6 +31,7 @@ from smeg.commands.devices import (
     DEVICE_TEMPLATE,
     LIST_DEVICES,
     PREPARE_DEVICE,
+    PREPARE_MOVE,
     RENEW_DEVICE,
     AddDeviceRequest,
     AddedDevice,
@@ -39,6 +40,8 @@ from smeg.commands.devices import (
     DevicePeersRequest,
     FileTemplate,
     GuestRoutes,
+    PrepareDeviceRequest,
+    PreparedMove,
 )
 from smeg.commands.exits import EXITS
 from smeg.commands.invitations import GUEST_INHERITED, NewcomerOptions
@@ -47,7 +50,7 @@ from smeg.commands.values import Changed, Delivered, ProblemRow, joint_delivery,
 from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import MAX_ENDPOINTS, parse_endpoint
 from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
-from smeg.errors import LocalError, SmegError, suppress_codes
+from smeg.errors import LocalError, Problem, SmegError, suppress_codes
 from smeg.model.devices.files import best_endpoint
 from smeg.model.devices.proofs import create_proof, device_key
 from smeg.model.routes.load_balancing import part_of
@@ -58,6 +61,8 @@ from smeg.util.replacing import replace
 
 GUEST_TAG_SECONDS = 20.0
 """How long a guest's file waits for its peer to have the tag."""
+READY_SECONDS = 10.0
+"""How long a file waits for its peer to set up forwarding and DNS."""
 
 
 class NewDeviceFields(Changed):
@@ -76,6 +81,7 @@ class NewFiles(NewDeviceFields, Delivered):
     spare: NotRequired[str]
     """The name of the spare peer."""
     spare_configuration: NotRequired[str]
+    """The second file. With `failover` there is none."""
     remarks: list[str]
     """Limits of these files, for their user."""
     warnings: list[str]
@@ -111,6 +117,7 @@ def new_device(
     lasts: int | None = None,
     reach: list[str] | None = None,
     awaits_tags: bool = False,
+    move: PreparedMove | None = None,
 ) -> Iterator[NewFiles]:
     """Add or `renew` a device, and yield its config files. Without `public_key`, the files hold the only copy of a new
     private key, so a new device is removed again if the `with` block raises.
@@ -120,8 +127,11 @@ def new_device(
     `reach` is added to that of the owner after the `with` block. A guest's file routes the subnets in her reach, or a
     warning says why it cannot.
     `awaits_tags` says that the `with` block tags the device, so that the access rules cannot be checked before.
+    A renewal with a `move` from `prepare_move` takes the device to another peer.
     """
     mesh = options["mesh"]
+    if options.get("spare") and options.get("failover"):
+        raise LocalError("bad-argument", "a device has only one spare", "give either --spare or --failover")
     if lasts:
         _check_may_limit(ask, options, renew)
     newcomer = NewcomerOptions(mesh=mesh) if renew else _newcomer_options(options, lasts, reach)
@@ -129,22 +139,30 @@ def new_device(
     if checked["uses_exit"]:
         options = {"exit": True, **options}
 
-    if renew:
+    if move is not None:
+        peer = DevicePeer(ask, move["peer"])
+        options = with_spare_of(move, {**options, "name": move["name"]})
+    elif renew:
         peer, name = locate_device(ask, mesh, options["name"], options.get("peer"))
         options = {**options, "name": name}
     else:
-        request = DevicePeersRequest(mesh=mesh, peer=options.get("peer"), spare=options.get("spare"))
+        request = DevicePeersRequest(mesh=mesh, peer=options.get("peer"), spare=_spare_in(options))
         peer = choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
     with peer.parsing():
-        plan = _plan(peer, options, renew)
-        plan, unrouted = _with_reach(plan, guest_routes(ask, options, checked, plan.device.get("wireguard")))
+        plan = _plan(peer, options, renew, move)
+        routes = guest_routes(ask, options, checked, plan.device.get("wireguard"), move["tags"] if move else ())
+        plan, unrouted = _with_reach(plan, routes)
+        if plan.has_failover:
+            plan.check_failover()
         private_key, arguments = _request_with_key(options, plan, public_key)
 
     spare_remarks = _spare_peer_remarks(ask, plan)
     if warnings := list(endpoint_warnings(plan)):
         warn(warnings)
 
-    if renew:
+    if move is not None and "moved" in move:
+        added = peer.ask(ADD_DEVICE({**arguments, "moved": move["moved"]}))
+    elif renew:
         added = peer.ask(RENEW_DEVICE({**arguments, "replaces": plan.device.get("wireguard")}))
     else:
         added = peer.ask(ADD_DEVICE({**arguments, **newcomer}))
@@ -161,6 +179,7 @@ def new_device(
             await_guest_tag(peer, mesh, added["name"])
             if not renew:
                 _add_remarks(files, map(problem_row, await_guests_left_out(ask, mesh)))
+        _add_remarks(files, _await_ready(peer, plan, added))
         gets_internet_by_reach = checked["uses_exit"]  # The reach is signed only after the file is delivered.
         if plan.uses_exit and not gets_internet_by_reach and not awaits_tags:
             denial = denial_of_internet(ask, mesh, added["name"], added["address"])
@@ -176,6 +195,37 @@ def new_device(
             message = f"the old key of {added['name']} is revoked, but its new file could not be delivered: {error}"
             raise LocalError("file-failed", message, "run `smeg-cli device renew` again") from error
         raise
+
+
+def prepare_move(ask: Ask, mesh: str, name: str, peer: str) -> PreparedMove:
+    """Raises `LocalError`. This changes nothing."""
+    return ask(PREPARE_MOVE({"mesh": mesh, "name": _canonical_identifier(ask, mesh, name), "peer": peer}))
+
+
+def with_spare_of(move: PreparedMove, options: DeviceOptions) -> DeviceOptions:
+    """The options with the spare that a moved device keeps, unless they name another one, or none."""
+    if _spare_in(options) is not None:
+        return options
+    return {**options, "failover": move["spare"]} if move["failover"] else {**options, "spare": move["spare"]}
+
+
+def _spare_in(options: DeviceOptions) -> str | None:
+    return options.get("failover") or options.get("spare")
+
+
+def _await_ready(peer: DevicePeer, plan: FilePlan, added: AddedDevice) -> list[ProblemRow]:
+    """Wait until the device's first packets would pass. Returns a warning if that was not seen."""
+    name = plan.peer["name"]
+    reason = f"that takes more than {READY_SECONDS:g} s"
+    try:
+        for _ in poll_with_backoff(READY_SECONDS):
+            host = peer.ask(DEVICE_HOST({"mesh": plan.peer["mesh"]["id"], "device": added["address"]}))
+            if host.get("is_ready", True):
+                return []
+    except LocalError as error:  # The file may hold the only copy of a key that is valid already.
+        reason = error.problem.message
+    message = f"{name} may not have set up forwarding and DNS for the device yet: {reason}"
+    return [problem_row(Problem("device-not-ready", message, f"see `smeg-cli status` on {name}"))]
 
 
 def _with_reach(plan: FilePlan, routes: GuestRoutes | None) -> tuple[FilePlan, list[str]]:
@@ -239,12 +289,22 @@ def _check_may_limit(ask: Ask, options: DeviceOptions, renew: bool) -> None:
         raise error.about("lasts", "only an admin can choose this")
 
 
-def _plan(peer: DevicePeer, options: DeviceOptions, renew: bool) -> FilePlan:
+def _plan(peer: DevicePeer, options: DeviceOptions, renew: bool, move: PreparedMove | None = None) -> FilePlan:
     mesh = options["mesh"]
     template = peer.ask(DEVICE_TEMPLATE({"mesh": mesh}))
-    if spare := options.get("spare"):
+    if spare := _spare_in(options):
         spare = without_zone(spare, _zones(template))
-    device = peer.ask(PREPARE_DEVICE({"mesh": mesh, "name": options["name"], "renew": renew, "spare": spare}))
+    request = PrepareDeviceRequest(mesh=mesh, name=options["name"], renew=renew, spare=spare)
+    if options.get("failover"):
+        request["failover"] = spare
+    if move is not None and "moved" in move:
+        device = peer.ask(PREPARE_DEVICE({**request, "renew": False, "moved": move["moved"]}))
+        device |= {"options": move["options"], "exit": move["exit"], "warnings": move["warnings"] + device["warnings"]}
+    else:
+        device = peer.ask(PREPARE_DEVICE(request))
+    if options.get("failover") and not device.get("failover"):
+        message = f"{template['name']} needs version 2.1 for automatic failover"
+        raise LocalError("bad-spare", message, f"upgrade {template['name']}, or use --spare")
     return plan_files(options, device, template, peer.ask(DEVICE_HOST({"mesh": mesh})), _resolve, bool(peer.node))
 
 
@@ -292,6 +352,7 @@ def _add_request(options: DeviceOptions, plan: FilePlan, wireguard: str) -> AddD
         "wireguard": wireguard,
         "exit": plan.uses_exit,
         "spare": plan.device["spare_id"],
+        "failover": plan.device["spare_id"] if plan.has_failover else None,
         "domain": plan.peer["domain"],
         "networks": list(map(str, plan.recorded_networks)),
         "endpoint": str(plan.endpoint),
@@ -317,7 +378,7 @@ def _is_spare_an_exit(ask: Ask, plan: FilePlan) -> bool:
 
 
 def _spare_peer_remarks(ask: Ask, plan: FilePlan) -> list[str]:
-    if "spare" not in plan.device:
+    if "spare" not in plan.device or plan.has_failover:
         return []
     spare = plan.device["spare"]["name"]
     advice = f"while {plan.peer['name']} is down, turn on the spare tunnel"
@@ -369,8 +430,11 @@ def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) ->
     if "delivered" in added:
         files["delivered"] = added["delivered"]
     if spare := added.get("spare", plan.device.get("spare")):
-        endpoint = best_endpoint(map(parse_endpoint, spare["endpoints"]))
         files["spare"] = spare["name"]
+        if plan.has_failover:
+            files["configuration"] = file.with_failover(peer, str(plan.endpoint), spare, str(plan.failover_endpoint))
+            return files
+        endpoint = best_endpoint(map(parse_endpoint, spare["endpoints"]))
         files["spare_file_name"] = file_name(name, SPARE_SUFFIX)
         files["spare_configuration"] = file.text(spare["name"], spare["wireguard"], spare["address"], endpoint)
     return files

@@ -3,6 +3,8 @@
 The reach comes last, so a command that fails leaves no wider reach. Nobody waits for it: a late one only denies.
 """
 
+from collections.abc import Iterable
+
 from smeg.commands.declaration import Ask
 from smeg.commands.devices import GUEST_ROUTES, LIST_DEVICES, DeviceOptions, GuestRoutes
 from smeg.commands.invitations import CHECK_NEWCOMER, CheckedNewcomer, NewcomerOptions
@@ -31,14 +33,17 @@ def _check_keeps_tunnels(ask: Ask, mesh: str) -> None:
         raise LocalError("rules-not-enforced", message, "see `smeg-cli rules status`")
 
 
-def guest_routes(ask: Ask, options: DeviceOptions, checked: CheckedNewcomer, old_key: str | None) -> GuestRoutes | None:
-    """The routes for a device's reach once `options` apply. None unless it is a guest then. A renewal has `old_key`."""
+def guest_routes(
+    ask: Ask, options: DeviceOptions, checked: CheckedNewcomer, old_key: str | None, old_tags: Iterable[str] = ()
+) -> GuestRoutes | None:
+    """The routes for a device's reach once `options` apply. None unless it is a guest then. A renewal has `old_key`,
+    and a move `old_tags`."""
     mesh = options["mesh"]
     if checked["is_guest"]:
         routes = ask(GUEST_ROUTES({"mesh": mesh, "owners": [], "destinations": checked["destinations"]}))
         return {**routes, "subnets": checked["subnets"]}
 
-    tags = set(options.get("tags", ()))
+    tags = {*options.get("tags", ()), *old_tags}
     if old_key:
         rows = ask(LIST_DEVICES({"mesh": mesh}))["devices"]
         tags.update(tag for row in rows if row["wireguard"] == old_key for tag in row["tags"])

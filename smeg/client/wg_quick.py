@@ -4,12 +4,15 @@ Control characters are replaced in the names that members chose, so that these c
 """
 
 from collections.abc import Iterable, Sequence
+from ipaddress import IPv6Address, IPv6Interface
 
 from msgspec import Struct
 
-from smeg.commands.devices import AddedDevice
+from smeg.commands.devices import AddedDevice, BackupPeer, FileTemplate
 from smeg.commands.routes import InterfacePlan
+from smeg.model.devices.failover import SPARE_RANGE, twin
 from smeg.model.devices.files import MESH_DNS
+from smeg.util.replacing import replace
 
 KEEPALIVE = 25
 """Seconds. Most NATs keep a mapping for longer than that."""
@@ -85,6 +88,22 @@ class DeviceFile(Struct, frozen=True):
         """The config file for `wg-quick` and the WireGuard apps. `address` is the peer's address in the mesh."""
         servers = [address if server == MESH_DNS else server for server in self.dns]
         return _render(self, f"{self.name} via {peer}", servers, public_key, endpoint)
+
+    def with_failover(self, peer: FileTemplate, endpoint: str, spare: BackupPeer, spare_endpoint: str) -> str:
+        """The one file for both peers. The spare has no keepalive: it gets packets only when the resolver asks it."""
+        own_twin = twin(IPv6Interface(self.addresses[0]).ip)
+        spare_twin = twin(IPv6Address(spare["address"]))
+        file = replace(self, addresses=(*self.addresses, f"{own_twin}/128"), dns=(MESH_DNS, str(spare_twin)))
+        lines = [
+            "",
+            "[Peer]",
+            f"PublicKey = {spare['wireguard']}",
+            f"AllowedIPs = {spare_twin}/128, {SPARE_RANGE}",
+            f"Endpoint = {spare_endpoint}",
+            "",
+        ]
+        first = file.text(f"{peer['name']} or {spare['name']}", peer["wireguard"], peer["address"], endpoint)
+        return first + "\n".join(map(_safe, lines))
 
 
 def _render(file: DeviceFile, title: str, dns_servers: Sequence[str], public_key: str, endpoint: str) -> str:

@@ -1,8 +1,8 @@
 """Declares the commands that manage devices: plain WireGuard clients, such as phones, that connect through one peer.
 
-A device's "file" is its wg-quick configuration for its first peer, the one that added it. A second file may connect to
-a spare peer. Some commands call a device "static": `add-static` adds one without DNS names or its own
-IPv4 address. A "range" is the mapped subnet (1:1 NAT) of a shared subnet.
+A device's "file" is its wg-quick configuration for its first peer, the one that added it. A spare peer is in a second
+file, or with `failover` in the same. Some commands call a device "static": `add-static` adds one without DNS names or
+its own IPv4 address. A "range" is the mapped subnet (1:1 NAT) of a shared subnet.
 """
 
 from typing import Annotated, Any, NotRequired, TypedDict
@@ -122,9 +122,23 @@ class DeviceOptions(InMesh, ConfigFileOptions, AtPeer, WithOwner):
     """The device's ACL tags. Only an admin can assign tags."""
     spare: NotRequired[str | None]
     """The name or id of another peer. The device gets a second file, which connects to that peer."""
+    failover: NotRequired[str | None]
+    """Instead of `spare`: the name or id of a second peer in the same file, which takes over automatically."""
     never_expires: NotRequired[bool]
     """Whether a renewed device loses its expiry, or a new one does not inherit that of an `owner` who is a guest. It
     has no effect together with `expires`."""
+
+
+class MovedDevice(TypedDict):
+    """What a device keeps when it moves to another peer."""
+
+    wireguard: str
+    """Its old public WireGuard key."""
+    ipv4: str
+    """Empty if it gets a new address."""
+    expires: int
+    disabled: bool
+    guest: bool
 
 
 class AddDeviceRequest(DeviceOptions, WithReach, _MayBeFromAdmin):
@@ -140,6 +154,8 @@ class AddDeviceRequest(DeviceOptions, WithReach, _MayBeFromAdmin):
     endpoint_addresses: NotRequired[list[str]]  # What the endpoints in the files resolve to now.
     proof: NotRequired[str]
     """A signature by the device's key, which proves that the device belongs to this node."""
+    moved: NotRequired[MovedDevice]
+    """Only from an admin: the device of another peer that this one replaces."""
 
 
 ADD_DEVICE = Command(
@@ -180,10 +196,15 @@ class PeerHost(TypedDict):  # The network settings of the peer's host.
     offers_exit: bool
     public_dns: str
     """Always empty."""
+    is_ready: NotRequired[bool]
+    """Whether forwarding and DNS are set up for the `device` of the request. Absent if the peer cannot tell."""
 
 
 class PeerHostRequest(InMesh, _MayBeRemote):
     """The response to a remote request says nothing about the host's LAN."""
+
+    device: NotRequired[str]
+    """The IPv6 address of a new device."""
 
 
 DEVICE_HOST = Command(
@@ -195,7 +216,9 @@ class PrepareDeviceRequest(InMesh):
     name: NotRequired[str]
     renew: NotRequired[bool]
     spare: NotRequired[str | None]
-    """If omitted, a renewed device keeps its backup peer."""
+    """If this and `failover` are omitted, a renewed device keeps its backup peer."""
+    failover: NotRequired[str | None]
+    moved: NotRequired[MovedDevice]
 
 
 class PreparedDevice(TypedDict):
@@ -206,6 +229,10 @@ class PreparedDevice(TypedDict):
     """If this node may be unreachable from outside: the name of an online peer that accepts connections."""
     spare: NotRequired[BackupPeer]
     spare_id: str  # The node id of `spare`, or empty if there is none.
+    failover: NotRequired[bool]
+    """Whether one file has both peers. A peer with 2.0.0 cannot make such a file, and leaves this out."""
+    possible_failover: NotRequired[str]
+    """For a device without a spare: the name of a permanent public peer that could take it over."""
     wireguard: NotRequired[str]
     """For a renewal: the device's current public WireGuard key."""
     guest: NotRequired[bool]
@@ -222,6 +249,32 @@ class PreparedDevice(TypedDict):
 PREPARE_DEVICE = Command(
     "prepare-device", PrepareDeviceRequest, PreparedDevice, "What this node knows for a device's next file.",
     actor="mesh",
+)  # fmt: skip
+
+
+class PrepareMoveRequest(DeviceArguments):
+    peer: str
+    """The new peer."""
+
+
+class PreparedMove(TypedDict):
+    name: str
+    peer: str
+    """The id of the new peer, or empty for this node."""
+    moved: NotRequired[MovedDevice]
+    """Absent if the device is on that peer already."""
+    options: ChosenOptions
+    exit: bool
+    spare: str
+    """The id of the spare that it keeps, or empty."""
+    failover: bool
+    tags: list[str]
+    warnings: list[str]
+
+
+PREPARE_MOVE = Command(
+    "prepare-move", PrepareMoveRequest, PreparedMove, "What a device would keep on another peer. Needs an admin key.",
+    actor="mesh", requires=("documents",),
 )  # fmt: skip
 
 

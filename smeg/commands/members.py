@@ -207,7 +207,9 @@ class DeviceRow(DnsName, Owned, Traffic):
     """The name of the peer that has added the device."""
     first_peer_id: str
     spare: str | None
-    """The name of the peer in the device's second file. It is null if there is no second file that still works."""
+    """The name of the device's second peer. It is null if there is none that still works."""
+    failover: bool
+    """Whether the device's one file has both peers, so that the spare takes over automatically."""
     connected: bool
     """Whether the device's peer is up, and has had a handshake with the device within about ten minutes."""
     last_connected: int | None

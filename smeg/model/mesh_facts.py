@@ -234,7 +234,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def device_ipv4(self) -> Mapping[IPv6Address, IPv4Address]:
-        return device_addresses(self.network, self.devices, self.device_tenures)
+        return device_addresses(self.network, self.devices, self.device_tenures, self.settings.moved_addresses)
 
     @cached_property
     def device_tenures(self) -> Mapping[IPv6Address, Tenure]:

@@ -23,6 +23,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.model.addressing import ipv4
+from smeg.model.devices.failover import twin
 from smeg.model.routes.load_balancing import OVERLAY_BITS
 from smeg.model.tracked_map import TrackedMap
 from smeg.model.tunnels.interface import InterfaceState, Table, WgPeer
@@ -101,6 +102,8 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
     wanted = (*(device.wireguard for device in view.served_devices), *view.confined_keys, *without_prefixes)
     taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
     others = dict(_device_peers(view, taken)) | {key: WgPeer(key) for key in without_prefixes if key not in taken}
+    for key in view.failover_keys.intersection(others).difference(view.unconfined_keys):
+        others[key] = WgPeer(key, tuple(sorted((*others[key].allowed_ips, _twin_prefix(view, key)))))
     blocked = subnets_to_blackhole(view, chain(peers.values(), others.values()))
     if view.blocked and hops.default is not None:  # That tunnel allows the whole overlay.
         blocked += (each for each in view.blocked - _reserved_addresses(view) if not _is_member_address(each, view))
@@ -164,7 +167,12 @@ def _reserved_addresses(view: View) -> set[IPv6Network]:
     list these keys as its devices, and a prefix for two WireGuard peers would block every change of the interface."""
     old_keys = (view.members[key].certified.former for key in view.rekeyed if key in view.members)
     keys = (*(device.wireguard for device in view.served_devices), *(each.wireguard for each in old_keys if each))
-    return {host_prefix(overlay_address(view.mesh, key)) for key in (*keys, *view.confined_keys)}
+    twins = {_twin_prefix(view, key) for key in view.failover_keys}
+    return twins | {host_prefix(overlay_address(view.mesh, key)) for key in (*keys, *view.confined_keys)}
+
+
+def _twin_prefix(view: View, device: bytes) -> IPv6Network:
+    return host_prefix(twin(overlay_address(view.mesh, device)))
 
 
 def routes_of(

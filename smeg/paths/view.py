@@ -39,6 +39,8 @@ class View(Struct, frozen=True, dict=True):
     """The devices that have their tunnel with this node."""
     standby_keys: tuple[bytes, ...] = ()
     """The keys of devices for which this node is the spare peer. They may handshake here, but get no allowed IPs."""
+    failover_keys: frozenset[bytes] = frozenset()
+    """The keys of devices whose file has two peers. They may send from their twin addresses, even on standby."""
     confined_keys: tuple[bytes, ...] = ()
     """The keys of disabled devices whose tunnels a firewall limits to DNS. They get only their IPv6 addresses."""
     unconfined_keys: tuple[bytes, ...] = ()

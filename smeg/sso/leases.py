@@ -122,7 +122,7 @@ class Leases:
         files = self._place_device(name, tags, policy)
         # The apps name a tunnel after its file.
         files["file_name"] = file_name(listed["mesh"]["name"])
-        if "spare" in files:
+        if "spare_configuration" in files:
             files["spare_file_name"] = file_name(listed["mesh"]["name"], SPARE_SUFFIX)
         return files
 
@@ -131,7 +131,8 @@ class Leases:
         reason = "no suitable one is online"
         for peer in pool.primaries():
             for spare in pool.spares_for(peer):
-                options: DeviceOptions = {**pool.options, "name": name, "peer": peer, "spare": spare}
+                options: DeviceOptions = {**pool.options, "name": name, "peer": peer}
+                options |= {"failover": spare} if policy.failover else {"spare": spare}
                 try:
                     return self._add_with_lease(options, tags, policy.lease)
                 except LocalError as error:

@@ -62,6 +62,8 @@ class Policy(Struct, frozen=True):
     """This and the next two are the options of `device add`."""
     networks: tuple[str, ...] = ()
     dns: tuple[str, ...] = ()
+    failover: bool = False
+    """Whether a device's spare is in its one file, and takes over automatically."""
     email_tags: Mapping[str, frozenset[str]] = {}
     google_domain_tags: Mapping[str, frozenset[str]] = {}
     misspellings: tuple[Misspelling, ...] = ()
@@ -168,6 +170,7 @@ _SCALARS: Mapping[str, tuple[str, str, Callable[[str], object]]] = {
     "checkInterval": ("check_interval", _DURATION, _duration),
     "groupsClaim": ("groups_claim", "the name of a claim", str),
     "exit": ("exit", "true or false", _boolean),
+    "failover": ("failover", "true or false", _boolean),
 }
 _LISTS: Mapping[str, tuple[str, str, Callable[[str], str]]] = {
     "groups": ("groups", "a list of groups", str),
@@ -254,6 +257,10 @@ class _Reader(YamlReader):
                 self.add_mistake(entries[key][0], key, f"is invalid ({error.reason})", _DEVICE_LISTS[key])
         if "mesh" in policy.dns[1:]:
             self.add_mistake(entries["dns"][0], "dns", "does not begin with mesh", _DEVICE_LISTS["dns"])
+        if policy.failover and (policy.exit or policy.dns not in ((), ("mesh",))):
+            self.add_mistake(
+                entries["failover"][0], "failover", "does not work with `exit` or `dns`", "only one of them"
+            )
         if policy.exit and policy.networks:
             self.add_mistake(entries["networks"][0], "networks", "has no effect with `exit: true`", "only one of them")
 

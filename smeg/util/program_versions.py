@@ -11,6 +11,10 @@ def is_older_version(version: str, than: str = __version__) -> bool:
     return bool(version) and _parse(version) < _parse(than)
 
 
+def is_at_least(version: str, lowest: str) -> bool:
+    return bool(version) and not is_older_version(version, lowest)
+
+
 @lru_cache(maxsize=64)
 def _parse(version: str) -> tuple[int, ...]:
     """Major, minor and patch. A suffix such as `rc1` is ignored."""

@@ -98,6 +98,10 @@ class PayloadKind(bytes, Enum):
     """The request id, and the nonce with which to repeat that request."""
     DEVICE_RESPONSE = b"p"
     """The request id, and the response."""
+    DEVICE_QUERY = b"e"
+    """From a device's spare to its first peer: an id, the device's IPv6 address, `t` or `u` for TCP or UDP, a query."""
+    DEVICE_ANSWER = b"w"
+    """That id, and the DNS answer."""
     PING = b"?"
     PONG = b"!"
 

@@ -181,3 +181,24 @@ def test_a_file_names_only_the_peer_without_a_remark(endpoint, is_remote):
     planned = replace(plan(endpoint=endpoint), is_remote=is_remote)
     assert planned.dns_servers == ("mesh",)
     assert "DNS" not in " ".join((*other_warnings(planned), *notes(planned)))
+
+
+@pytest.mark.parametrize(
+    ("given", "reason"),
+    [
+        ({"exit": True}, "default route"),
+        ({"dns": ["mesh", RESOLVER]}, "--dns"),
+        ({"peer": {"shared_here": ["2001:db8::/64"]}}, "2001:db8::/64"),
+        ({"peer": {"ipv4_network": "198.19.0.0/16"}}, "overlaps"),
+        ({"device": {"spare": {"endpoints": ["gone.test:51820"]}}}, "does not resolve"),
+    ],
+)
+def test_failover_is_refused_where_it_would_break_the_first_tunnel(given, reason):
+    with pytest.raises(LocalError, match=reason):
+        plan(**given).check_failover()
+
+
+def test_the_spare_of_a_failover_is_given_by_its_address():
+    made = plan(device={"spare": {"name": "two", "endpoints": ["home.test:443"]}, "failover": True})
+    assert str(made.failover_endpoint) == "203.0.113.7:443"
+    assert any("if that address changes" in each for each in notes(made))

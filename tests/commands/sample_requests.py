@@ -19,6 +19,7 @@ _NEED_ARGUMENTS = (
     "rules-preview",
     "identify",
     "guest-routes",
+    "prepare-move",
     "connection-source",
     "judge-connections",
 )
@@ -56,6 +57,7 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield "device-host", {}
     yield "prepare-device", {"name": "tablet", "renew": True}
     yield "renew-device", {"name": "tablet", "wireguard": b64encode(b"u" * 32).decode()}
+    yield "prepare-move", {"name": "tablet", "peer": "two"}
     yield "disable-device", {"name": "tablet"}
     yield "enable-device", {"name": "tablet"}
     yield "grant", {"node": "two", "tags": ["server"], "exit": True}

@@ -3,10 +3,11 @@
 from typing import Any
 
 from scenarios.real.hosts import World
+from smeg.errors import suppress_codes
 from tests.daemons.fresh import fresh
 from tests.daemons.natted import Nat
 from tests.helpers.left_out import need
-from tests.helpers.nodes import GENEROUS, PATIENCE, Node
+from tests.helpers.nodes import GENEROUS, PATIENCE, Node, wait_for
 from tests.helpers.wireguard_files import wg_quick_file
 
 _INTERFACE = "wg0"
@@ -22,6 +23,16 @@ echo "nameserver $1" | tee resolv.conf.before > /etc/resolv.conf
 """
 """A stand-in for resolvconf(8). It runs only on a fresh host, whose /etc is its own."""
 _WG_QUICK = ("sh", "-c", 'PATH=/run/home/bin:$PATH exec wg-quick "$@"', "sh")
+
+
+def await_failover(peer: Node, mesh: str, spare: str) -> None:
+    """A peer offers to be a spare only after it has examined its host."""
+
+    def is_accepted() -> Any:
+        with suppress_codes("bad-spare", "unknown-node"):
+            return peer.call("prepare-device", mesh=mesh, failover=spare)["failover"]
+
+    wait_for(f"{spare} offers failover", is_accepted, 20)
 
 
 class Phone:

@@ -13,8 +13,9 @@ from textwrap import dedent
 
 import pytest
 
-from scenarios.real.hosts import Host, Process, World
+from scenarios.real.hosts import World
 from tests.daemons.fresh import fresh
+from tests.daemons.resolved import RESOLVED, run_resolved, start_resolved
 from tests.helpers.nodes import PATIENCE, Node, start_mesh, wait_for, wait_until_all_alive
 
 MESH = "home"
@@ -22,13 +23,6 @@ PAGE = (Path(__file__).parents[2] / "docs" / "guides/dns.md").read_text()
 EXAMPLES = ("e.2.4.9.9.a.9.d.a.2.b.b.1.5.d.f.ip6.arpa", "98.10.in-addr.arpa")
 """The reverse zones in the examples on the page."""
 DNSMASQ = ("--no-daemon", "--conf-file=dnsmasq.conf", "--log-facility=-")
-RESOLVED = shutil.which("systemd-resolved", path=f"{os.environ['PATH']}:/usr/lib/systemd:/lib/systemd")
-BUS = """<busconfig><type>system</type><listen>unix:path=/run/dbus/system_bus_socket</listen><auth>EXTERNAL</auth>
-<policy context="default"><allow user="*"/><allow own="*"/><allow send_destination="*"/><allow send_type="signal"/>
-<allow send_requested_reply="true" send_type="method_return"/><allow send_requested_reply="true" send_type="error"/>
-<allow receive_type="method_call"/><allow receive_type="method_return"/><allow receive_type="error"/>
-<allow receive_type="signal"/></policy></busconfig>
-"""
 
 
 @pytest.fixture(scope="module")
@@ -50,31 +44,6 @@ def nodes(world: World) -> list[Node]:
     for node in made:
         wait_for(f"{node.name} knows web", lambda node=node: len(node.members(MESH)["n3"]["services"]) == 1, 20)  # type: ignore[misc]
     return made
-
-
-def start_resolved(host: Host) -> Process:
-    """Start systemd-resolved and the D-Bus daemon that it needs, with an `/etc` of their own."""
-    (host.folder / "bus.conf").write_text(BUS)
-    user = "systemd-resolve:x:996:996::/:/usr/sbin/nologin"
-    script = f"""mkdir -p /run/dbus /run/systemd/resolve /run/systemd/system /run/etc
-cp -a /etc/. /run/etc/
-grep -q systemd-resolve /run/etc/passwd || echo {user} >>/run/etc/passwd
-ln -sf /run/systemd/resolve/stub-resolv.conf /run/etc/resolv.conf
-echo 'hosts: files dns' >/run/etc/nsswitch.conf
-mount --bind /run/etc /etc
-chown systemd-resolve: /run/systemd/resolve"""
-    host.run(["sh", "-ec", script])
-    host.start(["dbus-daemon", "--config-file=bus.conf", "--nofork"])
-    bus = ["test", "-e", "/run/dbus/system_bus_socket"]
-    wait_for("there is a bus", lambda: host.run(bus, check=False).returncode == 0, 10)
-    return run_resolved(host)
-
-
-def run_resolved(host: Host) -> Process:
-    assert RESOLVED is not None
-    process = host.start([RESOLVED])
-    wait_for("resolved answers", lambda: host.run(["resolvectl", "status"], check=False).returncode == 0, 10)
-    return process
 
 
 def dig(node: Node, server: str, *question: str, check: bool = True) -> list[str]:

@@ -9,8 +9,9 @@ import pytest
 from click.testing import CliRunner
 
 from smeg.cli.main import main
+from smeg.errors import LocalError
 from smeg.sso import device_pool
-from smeg.sso.policy import DAY
+from smeg.sso.policy import DAY, read_policy
 from tests.sso.site import POLICY, Visitor
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
@@ -35,6 +36,16 @@ def test_devices_are_spread_over_the_admins_and_get_both_tunnels(site):
             assert {name: archive.read(name) for name in archive.namelist()} == files
         assert list(files) == ["home.conf", "home-spare.conf"]
     assert set(map(placement, people)) == {("admin", "founder"), ("founder", "admin")}
+
+
+def test_failover_excludes_an_exit_and_other_dns_servers(tmp_path):
+    file = tmp_path / "policy.yaml"
+    file.write_text(POLICY + "failover: true")
+    assert read_policy(file).failover
+    for other in ("exit: true", "dns: [mesh, 192.0.2.53]"):
+        file.write_text(POLICY + f"failover: true\n{other}")
+        with pytest.raises(LocalError, match="failover"):
+            read_policy(file)
 
 
 def test_the_policy_chooses_the_peers_and_the_options(site):

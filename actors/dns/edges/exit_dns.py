@@ -44,7 +44,7 @@ class PendingQueries:
         self._by_client[query.client] += 1
         return True
 
-    def reply(self, query: ReceivedQuery, response: bytes) -> None:
+    def reply(self, query: ReceivedQuery, response: bytes | None) -> None:
         self._by_client -= Counter([query.client])
         query.reply(response)
 

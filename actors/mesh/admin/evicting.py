@@ -22,7 +22,7 @@ from actors.mesh.admin.stale_references import stale_reference_warnings
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import MeshContext
-from actors.mesh.devices.lost_devices import devices_of
+from actors.mesh.devices.lost_devices import devices_failing_over_to, devices_of
 from actors.mesh.directory import MemberDirectory
 from actors.mesh.lookup import FoundDevice, as_known_node, find_node_or_device
 from smeg.commands.members import EVICT, Evicted, EvictRequest, Guest
@@ -100,10 +100,15 @@ def _removed_members(evictions: list[EvictionEffects]) -> list[Member]:
 
 
 def _lost_devices(inventory: Inventory, removed: list[Member]) -> list[ProblemRow]:
-    names = devices_of(inventory, removed)
-    message = f"these devices have lost their peer, and so their access: {first_few(names)}"
-    hint = "add those that are still needed to another peer, with `smeg-cli device add`"
-    return [problem_row(Problem("peer-evicted", message, hint))] if names else []
+    problems = []
+    if names := devices_of(inventory, removed):
+        message = f"these devices have lost their peer, and so their access: {first_few(names)}"
+        hint = "`smeg-cli device renew NAME --peer NEW` moves one with tags or an owner; add the others again"
+        problems.append(Problem("peer-evicted", message, hint))
+    if names := devices_failing_over_to(inventory, removed):
+        message = f"these devices still ask their evicted spare for names, which it can forge: {first_few(names)}"
+        problems.append(Problem("spare-evicted", message, "run `smeg-cli device renew NAME` for each"))
+    return list(map(problem_row, problems))
 
 
 def removed_with(directory: MemberDirectory, target: Member, with_admitted: bool) -> list[Member]:

@@ -1,6 +1,6 @@
 """Gives the CLI the data for a device's WireGuard config files, and records what the CLI has put into them.
 
-A device has one file for its own peer, and a second one if it has a spare peer. The response also suggests a
+A device has one file for its own peer, which a spare peer may share. The response also suggests a
 `better_peer` if devices can reach another peer more easily than this one.
 """
 
@@ -8,8 +8,8 @@ import msgspec
 
 from actors.mesh.context import MeshContext
 from actors.mesh.devices.better_peer import better_peer
-from actors.mesh.devices.spare_peers import describe_spare_peer, find_spare_peer
-from smeg.commands.devices import AddDeviceRequest, PreparedDevice, PrepareDeviceRequest
+from actors.mesh.devices.spare_peers import describe_spare_peer, find_spare_peer, possible_failover
+from smeg.commands.devices import AddDeviceRequest, MovedDevice, PreparedDevice, PrepareDeviceRequest
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
@@ -32,7 +32,7 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: D
         "spare_id": "",
         "options": (old.file_options if old is not None else FileOptions()).fields(),
         "exit": False,
-        "namesakes": _others_with_name(context, name),
+        "namesakes": _others_with_name(context, name, arguments.get("moved")),
         "warnings": [],
     }
     if peer := better_peer(context.directory, context.publisher.writer.wanted):
@@ -41,22 +41,27 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: D
         response["wireguard"] = wireguard_text(old.wireguard)
         response["guest"] = GUEST in tags_of_device(context.directory.own, old, context.facts.settings.merged_states)
 
-    spare_name = arguments.get("spare")  # None keeps the old spare peer, and "" removes it.
+    has_failover = bool(arguments.get("failover"))
+    spare_name = arguments.get("failover") or arguments.get("spare")  # None keeps the old one, and "" removes it.
     if old is not None and old.details is not None:
         response["exit"] = old.details.exit
         response["warnings"] += _still_blocked_warnings(context, old, has_namesakes=bool(response["namesakes"]))
         old_spare = NodeKey(old.details.spare)  # Empty if there was none.
         if spare_name is None and old_spare in context.directory.members:
             spare_name = node_id(old_spare)
+            has_failover = old.has_failover
         elif spare_name is None and old_spare:
-            response["warnings"].append("the spare peer is no longer a member, so there is no second file; see --spare")
+            response["warnings"].append("the spare peer is no longer a member, so the device has none; see --spare")
 
     if spare_name:
-        spare = find_spare_peer(context, spare_name, old)
+        spare = find_spare_peer(context, spare_name, old, has_failover)
         response["spare"] = describe_spare_peer(spare)
         response["spare_id"] = node_id(spare.key)
+        response["failover"] = has_failover
         if spare.is_temporary:
             response["warnings"].append(f"the spare {spare.record.name} is temporary, so its tunnel will expire")
+    elif candidate := possible_failover(context):
+        response["possible_failover"] = candidate.record.name
 
     own = context.directory.members.get(context.directory.own)
     if own is not None and own.is_temporary:
@@ -76,10 +81,12 @@ def _still_blocked_warnings(context: MeshContext, old: Device, has_namesakes: bo
     return warnings
 
 
-def _others_with_name(context: MeshContext, name: str) -> list[str]:
+def _others_with_name(context: MeshContext, name: str, moved: MovedDevice | None) -> list[str]:
     members = context.directory.members
     own = context.directory.own
-    peers = (device.primary_peer or peer for peer, device in context.facts.devices.values() if device.name == name)
+    replaced = moved["wireguard"] if moved else ""
+    named = ((peer, device) for peer, device in context.facts.devices.values() if device.name == name)
+    peers = (device.primary_peer or peer for peer, device in named if wireguard_text(device.wireguard) != replaced)
     namesakes = [each for each in members.values() if name in names_of(each)] if name in members.names else []
     return [
         *(f"the member {member.record.name}" for member in namesakes),

@@ -1,7 +1,7 @@
 """Carries a device's IPv4 address, tags, end, rules and reaches over to its new key, for `smeg-cli device renew`.
 
 Admins sign tags and rules for a device's key, so that no peer can transfer them to another device. Therefore only an
-admin can renew a device that has tags or an end, or that the rules or a guest's reach name.
+admin can renew a device that has tags or an end, that has moved, or that the rules or a guest's reach name.
 """
 
 from collections.abc import Iterable
@@ -17,8 +17,8 @@ from smeg.documents.restrictions import NO_RESTRICTION, write_restriction
 from smeg.errors import LocalError
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
-from smeg.model.devices.numbers import device_addresses
-from smeg.model.settings import restrictions, tags
+from smeg.model.devices.numbers import address_in_file, device_addresses
+from smeg.model.settings import moved_addresses, restrictions, tags
 from smeg.model.settings.enforced_rules import SETTING
 from smeg.util.replacing import replace
 
@@ -43,7 +43,8 @@ def _still_holds_ipv4(context: MeshContext, old: Device) -> bool:
     listed = facts.devices.items()
     others = {address: (peer, device) for address, (peer, device) in listed if (device.primary_peer or peer) != own}
     tenures = {**facts.device_tenures, **{address: facts.tenure_of_device(*each) for address, each in saved.items()}}
-    return overlay_address(context.mesh, old.wireguard) in device_addresses(facts.network, others | saved, tenures)
+    addresses = device_addresses(facts.network, others | saved, tenures, facts.settings.moved_addresses)
+    return overlay_address(context.mesh, old.wireguard) in addresses
 
 
 def check_renewable(context: MeshContext, peer: NodeKey, old: Device, new_tags: Iterable[str]) -> None:
@@ -57,16 +58,25 @@ def _tags_of(context: MeshContext, peer: NodeKey, device: Device) -> frozenset[s
 
 
 def carry_over(
-    context: MeshContext, old: Device, new: Device, new_tags: Iterable[str], peer: NodeKey | None = None
+    context: MeshContext,
+    old: Device,
+    new: Device,
+    new_tags: Iterable[str],
+    peer: NodeKey | None = None,
+    old_peer: NodeKey | None = None,
 ) -> tuple[bytes, ...]:
-    """The documents that move the tags, the end, the rules and the reaches to the new key. The device's `peer` is by
-    default this node. Raises `LocalError`."""
+    """The documents that move the address, the tags, the end, the rules and the reaches to the new key. The device's
+    `peer` is by default this node, and so is its `old_peer`. Raises `LocalError`."""
     peer = peer or context.directory.own
-    old_tags = _tags_of(context, peer, old)
+    old_peer = old_peer or peer
+    old_tags = _tags_of(context, old_peer, old)
+    address = address_in_file(new)
+    has_moved = old_peer != peer or old.wireguard in context.facts.settings.moved_addresses
+    keeps_address = has_moved and address is not None and address == address_in_file(old)
     rules = _rules_with_new_key(context, old, new)
     restriction = context.facts.settings.restriction_of_device(old)
     reaches = rebound_reaches(context, wireguard_text(old.wireguard), wireguard_text(new.wireguard))
-    needs_signature = old_tags or rules is not None or reaches or restriction != NO_RESTRICTION
+    needs_signature = old_tags or rules is not None or reaches or keeps_address or restriction != NO_RESTRICTION
     if needs_signature and not context.authority.is_admin():
         if old_tags:
             what = "its tags"
@@ -74,6 +84,8 @@ def carry_over(
             what = "the rules that name it"
         elif reaches:
             what = "its place in the reach of guests"
+        elif keeps_address:
+            what = "the IPv4 address that it has brought from another peer"
         else:
             what = "its expiry"
         message = f"nothing was changed: {old.name} would lose {what}, because this node is not an admin"
@@ -83,12 +95,16 @@ def carry_over(
     wanted_tags = tags.apply_change(old_tags, tags.parse_tags(new_tags), revoke=False)
     documents, _ = change_tags(context, peer, new, wanted_tags)
     if old_tags:
-        old_state = context.directory.setting(tags.device_setting_name(peer, old))
+        old_state = context.directory.setting(tags.device_setting_name(old_peer, old))
         emptied = tags.replaced_device_value(old, old_state)
         documents += context.setting_signer.sign_change(old_state, lambda _: emptied).documents
     if restriction != NO_RESTRICTION:
         state = context.directory.setting(restrictions.device_setting_name(new))
         documents += context.setting_signer.sign_change(state, lambda _: write_restriction(restriction)).documents
+    if keeps_address and address is not None:
+        state = context.directory.setting(moved_addresses.setting_name(new.wireguard))
+        value = moved_addresses.setting_value(peer, address)
+        documents += context.setting_signer.sign_change(state, lambda _: value).documents
     if rules is not None:
         state = context.directory.setting(SETTING)
         documents += context.setting_signer.sign_change(state, lambda number: pack(rules.numbered(number))).documents

@@ -17,11 +17,18 @@ def devices_of(inventory: Inventory, peers: Iterable[Member]) -> list[str]:
     return sorted(each.name for each in listed if each.peer in keys)
 
 
+def devices_failing_over_to(inventory: Inventory, peers: Iterable[Member]) -> list[str]:
+    """The devices of other peers that use one of these as a DNS server."""
+    keys = {peer.key for peer in peers}
+    of_others = (each.device for each in inventory.devices.values() if each.peer not in keys)
+    return sorted(each.name for each in of_others if each.has_failover and each.details and each.details.spare in keys)
+
+
 def device_losses(inventory: Inventory, peers: Iterable[Member]) -> list[Problem]:
     if not (names := devices_of(inventory, peers)):
         return []
     message = (
         f"devices lose their access with their peer, even through a spare: {first_few(names)} ({len(names)} in all)"
     )
-    hint = "to replace a server and keep them, run `smeg-cli restore` with its backup at the same IP address instead"
+    hint = "to keep them, first run `smeg-cli device renew NAME --peer NEW` for each, or `smeg-cli restore` its backup"
     return [Problem(DEVICES_LOST, message, hint)]

@@ -7,14 +7,16 @@ from collections import Counter
 from collections.abc import Iterable
 
 from actors.mesh.context import MeshContext
+from actors.mesh.devices.better_peer import is_public
 from actors.mesh.lookup import find_member, member_at
-from smeg.commands.devices import BackupPeer
+from smeg.commands.devices import AddDeviceRequest, BackupPeer
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device, spare_peer_of
+from smeg.model.devices.failover import offers_failover
 from smeg.model.membership.members import Members
 from smeg.util.replacing import replace
 
@@ -34,16 +36,18 @@ def devices_with_spare(spare: NodeKey, members: Members, devices: Iterable[tuple
 
 
 def with_spare_peer(
-    context: MeshContext, details: DeviceDetails, name: str | None, renewed: Device | None = None
+    context: MeshContext, details: DeviceDetails, request: AddDeviceRequest, renewed: Device | None = None
 ) -> DeviceDetails:
-    """Set the spare peer by name. `renewed` is the device whose configuration is reissued. Raises `LocalError`."""
+    """Set the spare peer. `renewed` is the device whose configuration is reissued. Raises `LocalError`."""
+    name = request.get("failover") or request.get("spare")
     if not name:
         return details
-    spare = find_spare_peer(context, name, renewed)
-    return replace(details, spare=spare.key, spare_wireguard=spare.certified.wireguard)
+    has_failover = bool(request.get("failover"))
+    spare = find_spare_peer(context, name, renewed, has_failover)
+    return replace(details, spare=spare.key, spare_wireguard=spare.certified.wireguard, failover=has_failover)
 
 
-def find_spare_peer(context: MeshContext, name: str, renewed: Device | None) -> Member:
+def find_spare_peer(context: MeshContext, name: str, renewed: Device | None, has_failover: bool) -> Member:
     """The peer of this name, if it can back up one more device, not counting `renewed`. Raises `LocalError`."""
     directory = context.directory
     spare = member_at(context, name) or find_member(directory, name)
@@ -57,10 +61,23 @@ def find_spare_peer(context: MeshContext, name: str, renewed: Device | None) -> 
         reason = "it is a client, so devices cannot connect to it"
     elif len(devices_with_spare(spare.key, directory.members, devices)) >= MAX_DEVICES_PER_SPARE:
         reason = f"it is the spare of {MAX_DEVICES_PER_SPARE} devices already"
+    elif has_failover and not offers_failover(context.facts.annexes, spare.key):
+        message = f"{spare.record.name} cannot take over automatically: it needs version 2.1, and nftables with NAT"
+        raise LocalError(
+            "bad-spare", f"{message} outside an unprivileged container", "name another peer, or use --spare"
+        )
     else:
         return spare
     hint = "name another peer: `smeg-cli members --wide` lists them"
     raise LocalError("bad-spare", f"{spare.record.name} cannot be the spare: {reason}", hint)
+
+
+def possible_failover(context: MeshContext) -> Member | None:
+    """A permanent public peer that could take over a device of this node."""
+    directory = context.directory
+    others = (directory.members[key] for key in sorted(directory.members.peers) if key != directory.own)
+    permanent = (each for each in others if is_public(each) and not each.is_temporary and directory.is_up(each.key))
+    return next((each for each in permanent if offers_failover(context.facts.annexes, each.key)), None)
 
 
 def describe_spare_peer(spare: Member) -> BackupPeer:

@@ -111,7 +111,7 @@ const fieldLines = ([name, value, isCopyable]) => [
 
 const deviceFields = (row) => [
   ["Outdated", row.outdated.join("\n")],
-  ["Spare peer", row.spare],
+  ["Spare peer", row.failover ? `${row.spare}, automatic` : row.spare],
   ["Internet", row.uses_exit && "through its peer"],
   ["Expires", neverExpires(row) ? !row.ends && "never" : dateAndTime(row.expires)],
 ];

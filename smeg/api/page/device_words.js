@@ -9,6 +9,7 @@ const LABELS = {
   "--exit": "Route its internet traffic through the mesh",
   "--networks": "Subnets",
   "--spare": "Spare peer",
+  "--failover": "Spare peer",
 };
 // A quoted option with its value, anything else in backticks, or a bare option. Whole commands must stay as they are.
 const OPTION = /`(--[a-z-]+) ([^`]+)`|`[^`]*`|(--[a-z-]+)/g;

@@ -63,7 +63,9 @@ export function renewDevice(client, world, device, changed) {
   ];
   open(`Renew ${device.name}`, fields, "Renew", async (values) => {
     const path = `/meshes/${device.mesh}/devices/${device.label}/files?qr=true`;
-    const body = requestBody({ ...values, peer: device.first_peer_id });
+    const keepsKind = Boolean(values.automatic) === device.failover;
+    const spare = values.spare || (keepsKind ? "" : device.spare);
+    const body = requestBody({ ...values, spare, peer: device.first_peer_id });
     // The answer has the only copy of the key, so it is shown even if it is not delivered.
     showFile(await client.send("POST", path, body), `${device.name} has a new configuration`);
     changed();
@@ -108,6 +110,7 @@ function fileForm(client, world, firstMesh, device, tags = tagsInput()) {
   };
   chooseMesh(firstMesh);
   const exit = h("input", { name: "exit", type: "checkbox", checked: device?.uses_exit });
+  const failover = h("input", { name: "automatic", type: "checkbox", checked: device?.failover });
   const networks = input("networks", options.networks?.join(", "), "auto");
   networks.disabled = exit.checked;
   exit.addEventListener("change", () => (networks.disabled = exit.checked));
@@ -123,7 +126,8 @@ function fileForm(client, world, firstMesh, device, tags = tagsInput()) {
     field("Endpoint", endpoint, "The public host name or address of the device's peer, optionally with a port."),
     warning,
     h("label", { class: "check" }, exit, "Route its internet traffic through the mesh"),
-    field("Spare peer", spare, "A second tunnel for manual failover while the first peer is down."),
+    field("Spare peer", spare, "It serves the device while the first peer is down."),
+    h("label", { class: "check" }, failover, "Fail over automatically, with one tunnel instead of two"),
     h(
       "details",
       {},
@@ -152,9 +156,10 @@ function fileForm(client, world, firstMesh, device, tags = tagsInput()) {
   return { fields, chooseMesh };
 }
 
-function requestBody({ exit, tags, networks, dns, endpoint, mtu, ...optional }) {
+function requestBody({ automatic, exit, tags, networks, dns, endpoint, mtu, ...optional }) {
   const given = Object.fromEntries(Object.entries(optional).filter(([, value]) => value));
   if (given.spare === "none") given.spare = "";
+  if (automatic && given.spare) [given.failover, given.spare] = [given.spare, undefined];
   if (networks !== undefined) given.networks = splitWords(networks);
   return {
     ...given,
@@ -176,7 +181,7 @@ function showFile(made, title, isSpare = false) {
   const other = isSpare ? "Show the main tunnel" : "Show the spare tunnel";
   const buttons = [
     h("button", { type: "button", onclick: () => download(file, text) }, `Download ${file}`),
-    made.spare ? h("button", { type: "button", onclick: () => showFile(made, title, !isSpare) }, other) : null,
+    made.spare_configuration ? h("button", { type: "button", onclick: () => showFile(made, title, !isSpare) }, other) : null,
   ];
   const remarks = [
     made.delivered === false ? h("p", { class: "caution" }, `The old key may still work: ${errorText(NOT_DELIVERED)}`) : null,

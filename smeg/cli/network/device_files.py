@@ -20,6 +20,7 @@ from smeg.client.device_file_names import MAX_TUNNEL_NAME, SPARE_SUFFIX, is_vali
 from smeg.client.devices import NewFiles, new_device
 from smeg.commands.devices import (
     DeviceOptions,
+    PreparedMove,
 )
 from smeg.commands.values import NEVER
 from smeg.edges.system.user_files import PRIVATE, new_file
@@ -37,6 +38,7 @@ class FileValues(TypedDict):
     endpoint: str | None
     mtu: int | None
     dns: tuple[str, ...]
+    failover: str | None
     spare: str | None
     tags: tuple[str, ...]
     owner: str | None
@@ -52,6 +54,7 @@ def issue_files(
     peer: str | None = None,
     lasts: int | None = None,
     reach: list[str] | None = None,
+    move: PreparedMove | None = None,
 ) -> None:
     """Add or renew a device, and write or print its files. If that output fails, a new device is removed again."""
     output, qr, public_key = values["output"], values["qr"], values["public_key"]
@@ -74,7 +77,8 @@ def issue_files(
     with ExitStack() as stack:
         # Create the files first, so that an unwritable path fails before the daemon changes anything.
         writers = [stack.enter_context(new_file(path, PRIVATE)) for path in paths]
-        files = stack.enter_context(new_device(settings.ask, options, public_key, is_renewal, warn, lasts, reach=reach))
+        issuing = new_device(settings.ask, options, public_key, is_renewal, warn, lasts, reach=reach, move=move)
+        files = stack.enter_context(issuing)
         for write, text in zip(writers, _texts_by_heading(files).values(), strict=False):
             write(text)
         settings.show(_json_result(files, paths), lambda _: _print_files(files, paths, as_qr))

@@ -51,6 +51,8 @@ _FILE_OPTIONS = (
     click.option("--dns", multiple=True, metavar="LIST",
                  help="The device's DNS servers, or `none` to leave its DNS unchanged. Member names resolve only if "
                      "the word `mesh` comes first, as in mesh,9.9.9.9. Default: `mesh`."),
+    click.option("--failover", type=NODE, metavar="PEER",
+                 help="Add this other peer to the file. It takes over automatically while the first is down."),
     click.option("--spare", type=NODE, metavar="PEER",
                  help="Create a second WireGuard file for this other peer, as a fallback while the first is down."),
     click.option("--tag", "tags", multiple=True, metavar="TAG",
@@ -106,10 +108,11 @@ def add(
 @devices_group.command()
 @mesh_of_machine("name")
 @click.argument("name", type=DEVICE)
+@click.option("--peer", type=NODE, metavar="PEER", help="On an admin: move it to this peer, even if its own is gone.")
 @_file_options
-@click.option("--no-spare", is_flag=True, help="Remove the spare peer, and make no second file.")
+@click.option("--no-spare", is_flag=True, help="Remove the peer of --failover or --spare.")
 @with_settings
-def renew(settings: CliSettings, no_spare: bool, **values: Unpack[FileValues]) -> None:
+def renew(settings: CliSettings, peer: str | None, no_spare: bool, **values: Unpack[FileValues]) -> None:
     """Create a new key and WireGuard file for a device, and revoke its old key.
 
     The device keeps its name, its IPv4 address, its expiry, and the options that you do not give again. The value
@@ -117,17 +120,22 @@ def renew(settings: CliSettings, no_spare: bool, **values: Unpack[FileValues]) -
     tags and does not appear in the access rules.
     """
     from smeg.cli.network.device_files import issue_files
-    from smeg.client.devices import locate_device
+    from smeg.client.devices import locate_device, prepare_move
 
-    if no_spare and values["spare"]:
-        raise click.UsageError("give either --spare or --no-spare")
+    has_spare = values["spare"] is not None or values["failover"] is not None
+    if no_spare and (values["spare"] or values["failover"]):
+        raise click.UsageError(f"give either {'--spare' if values['spare'] else '--failover'} or --no-spare")
+    move = prepare_move(settings.ask, values["mesh"], values["name"], peer) if peer else None
+    # The number of files has to be known before anything is changed.
     if no_spare:
         values["spare"] = ""  # This removes the spare peer.
-    elif values["spare"] is None:
-        peer, name = locate_device(settings.ask, values["mesh"], values["name"])
-        current = peer.ask(PREPARE_DEVICE({"mesh": values["mesh"], "name": name, "renew": True}))
-        values["spare"] = current["spare_id"] or None
-    issue_files(settings, values, is_renewal=True)
+    elif not has_spare and move is not None:
+        values["spare"] = None if move["failover"] else move["spare"]
+    elif not has_spare:
+        own_peer, name = locate_device(settings.ask, values["mesh"], values["name"])
+        current = own_peer.ask(PREPARE_DEVICE({"mesh": values["mesh"], "name": name, "renew": True}))
+        values["spare"] = None if current.get("failover") else current["spare_id"] or None
+    issue_files(settings, values, is_renewal=True, move=move)
 
 
 @devices_group.command("list")
@@ -182,7 +190,7 @@ _COLUMNS: Mapping[str, Cell[DeviceRow]] = {
     "IPV4": "ipv4",
     "ADDRESS": "address",
     "VIA": "via",
-    "SPARE": "spare",
+    "SPARE": lambda row: f"{row['spare']} (automatic)" if row["failover"] else cell_text(row, "spare"),
     "EXIT": lambda row: "yes" if row["uses_exit"] else "",
     "OWNER": "owner",
     "TAGS": lambda row: cell_text({"tags": ordinary_tags(row["tags"])}, "tags"),

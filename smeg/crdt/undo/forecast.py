@@ -43,7 +43,7 @@ from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.setting_kinds import subject_of_setting
 from smeg.model.settings.setting_versions import vector_of
 from smeg.util.notation import first_few
-from smeg.util.program_versions import is_older_version
+from smeg.util.program_versions import is_at_least
 from smeg.util.replacing import replace
 
 _STAND_IN = Secret(bytes(KEY_BYTES))
@@ -52,7 +52,7 @@ _FIRST_WITH_JOURNAL = "2.1.0"
 
 def follows_undo(record: Record) -> bool:
     """Whether a member keeps its keys when it is evicted, and restores its certificate and its devices."""
-    return bool(record.version) and not is_older_version(record.version, _FIRST_WITH_JOURNAL)
+    return is_at_least(record.version, _FIRST_WITH_JOURNAL)
 
 
 class PeerDevices(Struct, frozen=True):

@@ -1,7 +1,7 @@
 """Serialises the details of a device created by `device add`: everything beyond its name, key and expiry.
 
 The device's peer publishes one annex per device, beside its device list, whose format is fixed. A device from
-`export --static` has none. *File* means the WireGuard config file. A spare peer has its own.
+`export --static` has none. *File* means the WireGuard config file. A spare peer may have its own.
 """
 
 from typing import Any
@@ -60,6 +60,8 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     guest: bool = False
     """Announces the tag `guest`, because a member may know the device before its tags. Only the peer signs this, so it
     takes access away, and gives none."""
+    failover: bool = False
+    """Whether one file has both peers (`failover.py`)."""
 
     def with_disabled(self, disabled: bool) -> DeviceDetails:
         key = self.spare_wireguard or self.withheld_spare

@@ -2,7 +2,8 @@
 
 Each peer may assign only a small set of host numbers, derived from its node key (`assignable_numbers`). It chooses a
 free one, if possible one outside all other members' sets, and publishes it with a timestamp. So a peer cannot hijack
-the address of another peer's device, and the sides of a partition rarely collide.
+the address of another peer's device, and the sides of a partition rarely collide. Only an admin can let a device keep
+its address on another peer (`moved_addresses.py`), and that wins over all others.
 
 If two devices still collide, the better `Tenure` wins, then the earlier timestamp. A device's config file
 fixes its address, so the loser has only IPv6, as has a device whose address is outside the mesh's current network.
@@ -51,21 +52,24 @@ def device_addresses(
     network: IPv4Network,
     devices: Mapping[IPv6Address, tuple[NodeKey, Device]],
     tenures: Mapping[IPv6Address, Tenure] | None = None,
+    moved: Mapping[bytes, tuple[NodeKey, IPv4Address]] | None = None,
 ) -> dict[IPv6Address, IPv4Address]:
     """The valid IPv4 addresses of `devices` in the mesh's `network`, by the devices' IPv6 addresses."""
-    claims: list[tuple[Tenure, int, bytes, IPv6Address, IPv4Address]] = []
+    claims: list[tuple[bool, Tenure, int, bytes, IPv6Address, IPv4Address]] = []
     for ipv6, (peer, device) in devices.items():
         address = address_in_file(device)
         if device.details is None or address is None or address not in network:
             continue
         host_number = int(address) & _HOST_MASK
-        if host_number in assignable_numbers(device.primary_peer or peer):
+        primary = device.primary_peer or peer
+        is_signed = moved is not None and moved.get(device.wireguard) == (primary, address)
+        if is_signed or host_number in assignable_numbers(primary):
             tenure = tenures[ipv6] if tenures else Tenure.PERMANENT
-            claims.append((tenure, device.details.added, device.wireguard, ipv6, address))
+            claims.append((not is_signed, tenure, device.details.added, device.wireguard, ipv6, address))
 
     # The best claim to an address sorts first, and wins.
     holders: dict[IPv4Address, IPv6Address] = {}
-    for _, _, _, ipv6, address in sorted(claims):
+    for *_, ipv6, address in sorted(claims):
         holders.setdefault(address, ipv6)
     return {ipv6: address for address, ipv6 in holders.items()}
 

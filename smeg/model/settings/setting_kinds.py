@@ -25,6 +25,7 @@ from smeg.model.devices import evictions
 from smeg.model.devices.device_list import Device
 from smeg.model.settings import (
     enforced_rules,
+    moved_addresses,
     name_merging,
     reaches,
     restrictions,
@@ -220,6 +221,14 @@ KINDS = (
         event="device-evicted",
         history=setting_history.device_eviction_lines,
         importance=Importance.REVOCATION,
+    ),
+    SettingKind(
+        name=moved_addresses.PREFIX,
+        merge=MergePolicy.ANY_VERSION,
+        conflict=None,
+        event="addresses-changed",
+        history=lambda _versions, _name: (),  # The eviction of the old key records the move.
+        importance=Importance.OTHER,
     ),
     SettingKind(
         name=restrictions.PREFIX,

@@ -6,6 +6,7 @@ from `replace` merges only the settings that have changed.
 
 from collections.abc import Mapping
 from functools import cached_property
+from ipaddress import IPv4Address
 
 from msgspec import Struct, field
 
@@ -26,6 +27,8 @@ from smeg.model.settings import (
 from smeg.model.settings.dns_records import DnsRecords
 from smeg.model.settings.merged_settings import MergedSettings
 from smeg.model.settings.merged_state import ChangeVersion, MergedState, SettingsClock, merge_settings, merged_state_of
+from smeg.model.settings.moved_addresses import PREFIX as MOVED_ADDRESSES
+from smeg.model.settings.moved_addresses import read_moved_addresses
 from smeg.model.settings.reaches import ReachItem
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.model.storage.manifest import Loss
@@ -119,6 +122,11 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     def evicted_devices(self) -> frozenset[bytes]:
         """The WireGuard keys of the devices that settings evict. `MeshFacts.evicted_devices` has all."""
         return evictions.evicted_by_settings(self.parts_with_prefix(evictions.PREFIX))
+
+    @cached_property
+    def moved_addresses(self) -> Mapping[bytes, tuple[NodeKey, IPv4Address]]:
+        """By a device's key: its peer, and the IPv4 address that it has brought from another one."""
+        return read_moved_addresses(self.states_with_prefix(MOVED_ADDRESSES))
 
     @cached_property
     def reaches(self) -> Mapping[str, frozenset[ReachItem]]:

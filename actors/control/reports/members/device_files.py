@@ -118,7 +118,6 @@ class DeviceFiles:
             yield from self._spare_peer_changes(NodeKey(details.spare), file)
 
     def _spare_peer_changes(self, spare: NodeKey, file: FileInputs) -> Iterator[str]:
-        """A device has a second file for its spare peer."""
         if spare not in self._view.table:
             yield "its spare peer is no longer a member"
         elif str(self._view.table[spare].address) != file.spare_address:

@@ -228,6 +228,7 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
             "first_peer": view.display_name(primary),
             "first_peer_id": node_id(primary),
             "spare": view.display_name(spare) if spare else None,
+            "failover": spare is not None and device.has_failover,
             "disabled": presence == "disabled",
             "connected": presence != "disabled" and _is_connected(view, peer, device.wireguard),
             "last_connected": last_connected,
