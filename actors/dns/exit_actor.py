@@ -23,6 +23,7 @@ from msgspec import Struct
 from actors.dns.device_names import NamesForDevices
 from actors.dns.edges.dns_forwarder import DnsForwarder, OnAnswer, is_conclusive, is_refused
 from actors.dns.edges.exit_dns import ExitDnsListener, PendingQueries, RedirectedQuery
+from actors.dns.edges.passed_queries import PassedQueries
 from actors.dns.exit_mailbox import Inbox, Outbox
 from actors.dns.forwarding import (
     ForwardedQuery,
@@ -35,7 +36,6 @@ from actors.dns.forwarding import (
     ToSplitDns,
     internet_server,
 )
-from actors.dns.passed_queries import PassedQueries
 from actors.dns.query_routing import Device, DisabledDevice, ExitUser, FromZone, Reply, route_query
 from actors.dns.upstream_health import UpstreamHealth
 from actors.dns.upstream_members import member_at, upstream_members
