@@ -136,7 +136,8 @@ class FilePlan(Struct, frozen=True, dict=True):
         if not reason and not self.addresses[self.endpoints[1]]:
             reason = f"{self.endpoints[1].host} does not resolve"
         if reason:
-            error = LocalError("bad-argument", f"the device cannot fail over automatically: {reason}", "use --spare")
+            hint = "use --spare; a renewal also takes --no-spare"
+            error = LocalError("bad-argument", f"the device cannot fail over automatically: {reason}", hint)
             raise error.about("failover", reason)
 
     @property

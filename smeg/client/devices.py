@@ -141,7 +141,9 @@ def new_device(
 
     if move is not None:
         peer = DevicePeer(ask, move["peer"])
-        options = with_spare_of(move, {**options, "name": move["name"]})
+        if move["loses_spare"] and _spare_in(options) is None:
+            move = {**move, "warnings": [*move["warnings"], f"{move['name']} has no spare any more; see --failover"]}
+        options = _with_spare_of(move, {**options, "name": move["name"]})
     elif renew:
         peer, name = locate_device(ask, mesh, options["name"], options.get("peer"))
         options = {**options, "name": name}
@@ -202,7 +204,7 @@ def prepare_move(ask: Ask, mesh: str, name: str, peer: str) -> PreparedMove:
     return ask(PREPARE_MOVE({"mesh": mesh, "name": _canonical_identifier(ask, mesh, name), "peer": peer}))
 
 
-def with_spare_of(move: PreparedMove, options: DeviceOptions) -> DeviceOptions:
+def _with_spare_of(move: PreparedMove, options: DeviceOptions) -> DeviceOptions:
     """The options with the spare that a moved device keeps, unless they name another one, or none."""
     if _spare_in(options) is not None:
         return options
@@ -210,7 +212,9 @@ def with_spare_of(move: PreparedMove, options: DeviceOptions) -> DeviceOptions:
 
 
 def _spare_in(options: DeviceOptions) -> str | None:
-    return options.get("failover") or options.get("spare")
+    """None keeps the spare of a renewed device, and an empty text removes it."""
+    spare = options.get("spare")
+    return options.get("failover") if spare is None else options.get("failover") or spare
 
 
 def _await_ready(peer: DevicePeer, plan: FilePlan, added: AddedDevice) -> list[ProblemRow]:

@@ -268,6 +268,8 @@ class PreparedMove(TypedDict):
     spare: str
     """The id of the spare that it keeps, or empty."""
     failover: bool
+    loses_spare: bool
+    """Whether its spare is the new peer, or is gone."""
     tags: list[str]
     warnings: list[str]
 

@@ -175,3 +175,23 @@ def test_an_unlisted_device_survives_a_rollback_and_a_restore(world, release):
     peer.start()
     sees(peer, LISTED + 2)
     works()
+
+
+def test_both_files_of_the_release_work_through_the_upgrade_of_both_peers(world, release):
+    first, spare, member = nodes = [Node(world.host(name), world.wireguard()) for name in ("first", "spare", "member")]
+    first.start(*release)
+    spare.start(*release)
+    member.start()
+    form_mesh(nodes, "home")
+    wait_until_all_alive(nodes, "home")
+    made = json.loads(
+        first.host.run([*release, "smeg-cli", "--json", "device", "add", "phone", "--spare", "spare"]).stdout
+    )
+    phone = Phone(world)
+    for peer in (first, spare):
+        peer.stop()
+        peer.start()
+        for file, serving in (("spare_configuration", "spare"), ("configuration", "first")):
+            phone.up(made[file])
+            wait_for(f"the phone reaches a member through {serving}", lambda: phone.pings("member.home.smeg"), 40)
+            assert member.call("list-devices", mesh="home")["devices"][0]["via"] == serving

@@ -51,7 +51,7 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: D
             spare_name = node_id(old_spare)
             has_failover = old.has_failover
         elif spare_name is None and old_spare:
-            response["warnings"].append("the spare peer is no longer a member, so the device has none; see --spare")
+            response["warnings"].append("the spare peer is no longer a member, so the device has none now")
 
     if spare_name:
         spare = find_spare_peer(context, spare_name, old, has_failover)

@@ -18,7 +18,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.device_list import Device, as_enabled, spare_peer_of
+from smeg.model.devices.device_list import Device, as_enabled, published_devices, spare_peer_of
 from smeg.model.devices.numbers import address_in_file
 from smeg.model.membership.access_state import State
 from smeg.model.membership.delivery import Delivery
@@ -36,7 +36,7 @@ def prepare_move(context: MeshContext, arguments: PrepareMoveRequest) -> Change[
     context.authority.admin()
     peer = find_peer(context, arguments["peer"])
     old = _find_device(context, arguments["name"])
-    details = old.device.details or DeviceDetails(old.device.wireguard)
+    details = _published_details(context, old)
     spare = spare_peer_of(as_enabled(old.device), context.directory.members)
     keeps_spare = spare not in (None, peer.key)
     tags = context.inventory.tags_of(old)
@@ -47,6 +47,7 @@ def prepare_move(context: MeshContext, arguments: PrepareMoveRequest) -> Change[
         exit=details.exit,
         spare=node_id(spare) if spare and keeps_spare else "",
         failover=keeps_spare and details.failover,
+        loses_spare=bool(details.spare) and not keeps_spare,
         tags=sorted(tags),
         warnings=[],
     )
@@ -67,8 +68,15 @@ def prepare_move(context: MeshContext, arguments: PrepareMoveRequest) -> Change[
         disabled=details.disabled,
         guest=GUEST in tags,
     )
-    response["warnings"] = list(_warnings(context, old, older, has_lost_spare=bool(details.spare) and not keeps_spare))
+    response["warnings"] = list(_warnings(context, old, details, older))
     return Change(response=response)
+
+
+def _published_details(context: MeshContext, old: DeviceEntry) -> DeviceDetails:
+    """The inventory shows a device whose access has expired as disabled, which its successor must not inherit."""
+    published = published_devices(context.facts.annexes.get(old.peer, {}))
+    device = next((each for each in published if each.wireguard == old.device.wireguard), old.device)
+    return device.details or DeviceDetails(device.wireguard)
 
 
 def _is_recent(member: Member) -> bool:
@@ -80,18 +88,18 @@ def _would_miss_address(member: Member, old: DeviceEntry) -> bool:
     return member.key != old.peer and not _is_recent(member)
 
 
-def _warnings(context: MeshContext, old: DeviceEntry, older: list[str], has_lost_spare: bool) -> Iterator[str]:
-    details = old.device.details
-    if details is not None and not details.ipv4:  # Only its tags describe it.
-        yield f"the old peer took along the IPv4 address and the options of {old.name}, also --expires and a suspension"
+def _warnings(context: MeshContext, old: DeviceEntry, details: DeviceDetails, older: list[str]) -> Iterator[str]:
+    if old.device.details is not None and not details.ipv4:  # Only its tags describe it.
+        yield (
+            f"the list of its old peer is gone, so {old.name} gets a new IPv4 address and default options; it has "
+            "access even if that peer had removed or disabled it, or had set --expires"
+        )
     elif older:
         yield f"{old.name} gets a new IPv4 address, because these members do not run 2.1 yet: {first_few(older)}"
-    if details is not None and details.disabled:
+    if details.disabled:
         yield f"{old.name} stays disabled until you run `smeg-cli device enable {old.name}`"
     if context.inventory.restriction_of(old).has_ended(context.wall()):
         yield f"{old.name} stays expired until you run `smeg-cli grant {old.name} --lasts DURATION`"
-    if has_lost_spare:
-        yield f"{old.name} does not keep its spare; see --failover and --spare"
 
 
 def _find_device(context: MeshContext, text: str) -> DeviceEntry:
@@ -107,7 +115,9 @@ def _find_device(context: MeshContext, text: str) -> DeviceEntry:
     named = list(filter(is_meant, inventory.devices.values()))
     found = [each for each in named if each.state is not State.REMOVED] or named
     if len(found) > 1:
-        hint = f"choose one of {', '.join(sorted(each.id for each in found))}"
+        qualified = {f"{each.name}.{each.peer_names[0]}" for each in found}
+        choices = qualified if len(qualified) == len(found) else (each.id for each in found)
+        hint = f"choose one of {', '.join(sorted(choices))}"
         raise LocalError("ambiguous-node", f"several devices are called {name}", hint)
     if not found:
         hint = "see `smeg-cli members --all`; of an evicted peer, only devices with tags or an owner are known"

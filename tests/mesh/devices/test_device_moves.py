@@ -49,6 +49,17 @@ def test_a_device_leaves_its_dead_peer_which_does_not_revive_it(is_local):
         assert world.nas.dashboard.rules("demo", world.nas.runtime.wall()).why("phone", world.nas.name, "80")["allowed"]
 
 
+@pytest.mark.slow
+def test_a_device_that_moves_while_it_is_expired_works_after_an_extension():
+    world = Home(3)
+    world.laptop.does("grant", "phone", "--lasts", "5s")
+    world.run(10)
+    world.laptop.does("device", "renew", "phone", "--peer", world.nas.name)
+    assert phone(world.laptop)["disabled"]
+    world.laptop.does("grant", "phone", "--lasts", "3d")
+    assert not phone(world.laptop)["disabled"]
+
+
 def test_only_an_admin_moves_a_device_and_a_removed_one_stays_removed():
     world = with_rights()
     assert world.nas.refuses("device", "renew", "phone", "--peer", world.nas.name)["code"] == "not-an-admin"
@@ -62,7 +73,7 @@ def test_a_device_of_an_evicted_peer_keeps_what_admins_have_signed():
     before = phone(world.laptop)
     world.laptop.does("evict", world.web.name, "--yes")
     moved = world.laptop.does("device", "renew", "phone", "--peer", world.nas.name)
-    assert any("took along" in each for each in moved["warnings"])
+    assert any("default options" in each for each in moved["warnings"])
     assert [phone(world.nas)[field] for field in ("tags", "ends")] == [before["tags"], before["ends"]]
 
 
