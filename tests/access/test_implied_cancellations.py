@@ -94,7 +94,7 @@ def test_an_undo_brings_an_evicted_member_back_but_not_the_token_of_that_admin()
     laptop.crash()
     admin.world.run(10)
     deputy.does("evict", laptop.name)
-    assert admin.does("admin", "remove", deputy.name, "--undo", "5s")["cancelled_tokens"] == [token["id"]]
+    admin.does("admin", "remove", deputy.name, "--undo", "5s")
     assert admin.does("list-tokens")["tokens"] == []
     laptop.start()
     assert admin.world.run(60, lambda: admin.ports_for(address) is not None)

@@ -171,14 +171,15 @@ def test_only_evict_owner_ends_her_reach(world, commands):
 
 
 @pytest.mark.parametrize(
-    ("changes", "warning", "reach"),
+    ("changes", "has_journal", "warning", "reach"),
     [
-        ([(*GRANT, "all")], [], ["nas:http", "nas:ssh"]),
-        ([(*REVOKE, "nas:ssh")], ["access-restored"], ["nas:http", "nas:ssh"]),
-        ([(*GRANT, "all"), (*GRANT, "internet")], ["value-lost"], ["nas:http"]),
+        ([(*GRANT, "all")], False, [], ["nas:http", "nas:ssh"]),
+        ([(*REVOKE, "nas:ssh")], True, ["access-restored"], ["nas:http", "nas:ssh"]),
+        ([(*GRANT, "all"), (*GRANT, "internet")], True, [], ["nas:http", "nas:ssh"]),
+        ([(*GRANT, "all"), (*GRANT, "internet")], False, ["value-lost"], ["nas:http"]),
     ],
 )
-def test_an_undo_of_an_admins_changes_widens_no_reach_in_silence(world, changes, warning, reach):
+def test_an_undo_of_an_admins_changes_widens_no_reach_in_silence(world, changes, has_journal, warning, reach):
     ann, stolen = world.hosts
     ann.does(*GRANT, "nas:http,smb")
     stolen.does(*REVOKE, "nas:smb")
@@ -186,6 +187,8 @@ def test_an_undo_of_an_admins_changes_widens_no_reach_in_silence(world, changes,
     world.run(300)
     for change in changes:
         stolen.does(*change)
+    if not has_journal:
+        ann.disk.lose_journal()
     removal = ann.does("admin", "remove", "nas", "--undo", "250s", "--yes")
     assert [each["code"] for each in removal["warnings"] if "reach" in each["message"]] == warning
     assert reach_on(ann) == reach

@@ -179,8 +179,9 @@ def test_an_undo_makes_no_guest_a_non_guest_unnoticed():
     world.run(60)
     stolen.does("grant", laptop.name, "--tag", "guest")
     stolen.does("revoke", desktop.name, "--tag", "guest")
-    for tag in ("loot", "more"):  # After several changes, the undo cannot tell which tags were right.
+    for tag in ("loot", "more"):  # Without the journal, the undo then cannot tell which tags were right.
         stolen.does("grant", desktop.name, "--tag", tag)
+    admin.disk.lose_journal()
     answer = admin.does("admin", "remove", stolen.name, "--undo", "30s")
     assert any(laptop.name in each["message"] and "non-guest" in each["message"] for each in answer["warnings"])
     assert [row["name"] for row in answer["kept_out"]] == [desktop.name]

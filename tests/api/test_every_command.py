@@ -35,7 +35,7 @@ OTHER_NAMES = {
 TERMINAL = {
     "nc",
     "up", "service install", "service restart", "service remove", "service allow", "backup", "restore", "root export",
-    "root use", "recovery-code", "completion", "manual", "report", "add", "upgrade", "down",
+    "root use", "recovery-code", "recover", "completion", "manual", "report", "add", "upgrade", "down",
 }  # fmt: skip
 """The commands without an operation. docs/reference/api.md says why."""
 CHANGE_NOTHING = {"check_configuration", "check_guest", "check_rules", "draft_rules", "ping"}

@@ -99,7 +99,7 @@ class RecoverySigner:
         admitted = key_prefixes(each.node for each in others if each.countersigner == node)
         if len(admitted) > MAX_LIST_ENTRIES:
             message = f"a node has admitted {len(admitted)} members; an eviction can keep {MAX_LIST_ENTRIES}"
-            raise LocalError("too-many-admitted", message, "`smeg-cli admin remove --undo` works without an eviction")
+            raise LocalError("too-many-admitted", message, "`smeg-cli admin remove NODE --undo 2d` evicts nobody")
         with_users = admitted | key_prefixes(each.node for each in others if invite and each.invite == invite)
         closes = len(with_users) <= MAX_LIST_ENTRIES
 

@@ -226,7 +226,7 @@ KINDS = (
         name=moved_addresses.PREFIX,
         merge=MergePolicy.ANY_VERSION,
         conflict=None,
-        event="addresses-changed",
+        event="device-evicted",
         history=lambda _versions, _name: (),  # The eviction of the old key records the move.
         importance=Importance.OTHER,
     ),

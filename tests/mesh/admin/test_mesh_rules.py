@@ -38,7 +38,7 @@ def test_only_an_admin_signs_rules_and_nobody_overwrites_newer_ones_unnoticed() 
     world.run(5.0)
     assert apply(admin, "allow: []") == 1
     assert agree(world, "allow: []")
-    with pytest.raises(LocalError, match="another admin has changed"):
+    with pytest.raises(LocalError, match="another admin has set the rules"):
         apply(second, "allow: [{from: all}]")
     assert apply(second, "allow: [{from: all}]\n# version: 1") == 2
     assert agree(world, "allow: [{from: all}]")

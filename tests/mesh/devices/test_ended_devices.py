@@ -24,7 +24,7 @@ def evict_by_annex(mesh, monkeypatch):
         return ()
 
     with monkeypatch.context() as patch:
-        patch.setattr(evicting_devices, "_sign_setting", sign_annex)
+        patch.setattr(evicting_devices, "sign_eviction", sign_annex)
         mesh.admin.ask("evict", mesh="demo", node="phone")
     mesh.world.run(3)
 

@@ -137,18 +137,18 @@ def test_the_removal_of_a_peer_first_names_its_devices(command):
 
 @pytest.mark.slow
 def test_an_undo_first_names_the_devices_of_the_peers_that_it_removes():
-    world = Company(2)
-    admin, peer = world.hosts
-    world.hire(peer)
+    world = Company(3)
+    admin, stolen, peer = world.hosts
+    world.hire(stolen)
     admin.does("admin", "add", "host2")
-    peer.does("grant", "host2", "--prefix", "192.168.7.0/24")
+    peer.join(stolen.does("invite")["token"])
     peer.do("add-device", name="phone", wireguard=wireguard_text(b"k" * 32), remote=True)
     world.run(10)
     before, _, after = admin.cli("admin", "remove", "host2", "--undo", "1h").stderr.partition("done:")
     world.run(5)
     assert peer.key not in admin.view.table
     assert "through a spare: phone" in before
-    assert ("it has certified them: host2" in after, "phone" in after) == (True, False)
+    assert ("certified them in that time: host3" in after, "phone" in after) == (True, False)
 
 
 @pytest.mark.slow
