@@ -130,9 +130,11 @@ class Leases:
         pool = self.device_pool(policy)
         reason = "no suitable one is online"
         for peer in pool.primaries():
-            for spare in pool.spares_for(peer):
-                options: DeviceOptions = {**pool.options, "name": name, "peer": peer}
-                options |= {"failover": spare} if policy.failover else {"spare": spare}
+            plain: DeviceOptions = {**pool.options, "name": name, "peer": peer}
+            spares = pool.spares_for(peer)
+            attempts: list[DeviceOptions] = [{**plain, "failover": each} for each in spares if each and policy.failover]
+            attempts += ({**plain, "spare": each} for each in spares)
+            for options in attempts:
                 try:
                     return self._add_with_lease(options, tags, policy.lease)
                 except LocalError as error:
@@ -140,7 +142,8 @@ class Leases:
                         raise
                     reason = error.problem.message
                     _log.warning("a peer has not taken %s: %a", name, reason)
-                    if error.problem.code != "bad-spare":
+                    is_failover_refused = "failover" in options and error.problem.code == "bad-argument"
+                    if error.problem.code != "bad-spare" and not is_failover_refused:
                         break  # Try the next peer.
         raise LocalError("no-peer", f"no peer can take the device: {reason}", "ask an admin to run `smeg-sso status`")
 

@@ -38,6 +38,12 @@ def test_devices_are_spread_over_the_admins_and_get_both_tunnels(site):
     assert set(map(placement, people)) == {("admin", "founder"), ("founder", "admin")}
 
 
+def test_a_device_that_cannot_fail_over_automatically_gets_both_tunnels(site):
+    """These daemons set up no host, so none of them offers it."""
+    site.folders.policy.write_text(POLICY + "failover: true")
+    assert "home-spare.conf" in downloads(Visitor(site))
+
+
 def test_failover_excludes_an_exit_and_other_dns_servers(tmp_path):
     file = tmp_path / "policy.yaml"
     file.write_text(POLICY + "failover: true")
