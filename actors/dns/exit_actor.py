@@ -284,7 +284,9 @@ class ExitDnsActor(Actor[Inbox, Outbox]):
     def _backed_up_device(self, mesh: str, client: Address) -> device_list.Device | None:
         """The client, if it is a device with automatic failover whose spare this node is."""
         device = self._devices.get(mesh, {}).get(client)
-        return device if device is not None and device.has_failover and device.primary_peer is not None else None
+        if device is None or device.primary_peer is None:
+            return None
+        return device if device.has_failover else None
 
     def _first_peer_on_standby(self, mesh: str, client: Address) -> NodeKey | None:
         device = self._backed_up_device(mesh, client)
@@ -295,9 +297,9 @@ class ExitDnsActor(Actor[Inbox, Outbox]):
 
     def _is_from_spare(self, passed: RedirectedQuery, message: m.Received) -> bool:
         device = self._devices.get(message.mesh, {}).get(passed.client)
-        if device is None or device.details is None or device.primary_peer is not None:
+        if device is None or device.primary_peer is not None:
             return False
-        return device.details.failover and device.details.spare == message.sender
+        return device.fails_over_to(message.sender)
 
     def _carries(self, mesh: str, client: Address) -> bool:
         """Whether this node, as the spare, has taken the device over, or will as soon as it sees its session."""

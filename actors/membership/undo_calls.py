@@ -138,7 +138,7 @@ def _batches(documents: Iterable[bytes], max_bytes: int) -> Iterator[list[bytes]
 
 def _introduction(store: DocumentStore, own: NodeKey, digest: bytes, removals: list[bytes]) -> bytes:
     record = store.replica.records[own]
-    # What does not fit is cut from the front.
+    # Documents that do not fit are cut from the front.
     return introduction_payload(digest, [*store.chain.ancestry([record.credential]), *removals], record)
 
 

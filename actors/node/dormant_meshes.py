@@ -47,7 +47,11 @@ class DormantMeshes:
         if any(text == entry.stored.name and not entry.is_ending for entry in self._meshes.values()):
             return None
         is_id = len(text) >= SHORT_ID_LENGTH
-        found = [each for each in self.listed() if text == each.name or (is_id and each.mesh.startswith(text))]
+
+        def is_meant(entry: DormantEntry) -> bool:
+            return text == entry.name or (is_id and entry.mesh.startswith(text))
+
+        found = list(filter(is_meant, self.listed()))
         if len(found) > 1:
             ids = " or ".join(sorted(each.mesh[:SHORT_ID_LENGTH] for each in found))
             raise LocalError("ambiguous-mesh", f"this node was evicted from several meshes called {text}", f"use {ids}")

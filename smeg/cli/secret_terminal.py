@@ -52,7 +52,7 @@ def hidden_input() -> Iterator[None]:
 
 
 def read_answer(seconds: float) -> str | None:
-    """What is typed or pasted up to Enter. None after Ctrl-D, or if that takes longer. Raises `KeyboardInterrupt`."""
+    """The line that is typed or pasted. None after Ctrl-D, or after the timeout. Raises `KeyboardInterrupt`."""
     terminal = sys.stdin.fileno()
     deadline = time.monotonic() + seconds
     typed = bytearray()

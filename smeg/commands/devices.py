@@ -130,7 +130,7 @@ class DeviceOptions(InMesh, ConfigFileOptions, AtPeer, WithOwner):
 
 
 class MovedDevice(TypedDict):
-    """What a device keeps when it moves to another peer."""
+    """The properties that a device keeps when it moves to another peer."""
 
     wireguard: str
     """Its old public WireGuard key."""

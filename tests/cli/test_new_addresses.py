@@ -12,7 +12,7 @@ pytestmark = pytest.mark.slow
 
 
 def create(daemon: Daemon, arguments: str) -> str:
-    """What the command says before the recovery code."""
+    """The command's output before the recovery code."""
     with conversation(daemon, f"new-mesh {arguments}") as user:
         code = user.answer(CODE, "\x04")
         assert user.end() == 0

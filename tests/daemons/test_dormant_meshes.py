@@ -78,7 +78,7 @@ def is_active(host):
 
 
 def seen_by(host):
-    """What must survive an eviction."""
+    """The state that must survive an eviction."""
     listed = host.dashboard.members(MESH)
     members = {row["name"]: (row["address"], row.get("ipv4"), row["alias"], row["state"]) for row in listed["members"]}
     return members, {row["name"]: row["address"] for row in listed["statics"]}

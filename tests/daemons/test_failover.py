@@ -19,7 +19,7 @@ pytestmark = pytest.mark.slow
 MESH = "home"
 RULES = "allow:\n  - {from: [first, spare, nas], to: all}\n  - {from: phone, to: nas, ports: [80, 7/udp]}\n"
 PUBLIC = {"first": "192.0.2.1", "spare": "192.0.2.2"}
-"""What each peer's own DNS server says about public names."""
+"""The address that each peer's own DNS server gives for public names."""
 IS_REFUSED = """
 import socket, sys
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); s.settimeout(1); s.connect((sys.argv[1], 7)); s.send(b"x")

@@ -1,4 +1,4 @@
-"""What the undo of an eviction needs: the removals of admins in introductions, and the node's own annexes."""
+"""The undo of an eviction needs the removals of admins in introductions, and the node's own annexes."""
 
 from random import Random
 

@@ -196,7 +196,7 @@ OWNER = {
 
 
 def build(run):
-    """What the owner has made of the mesh."""
+    """Set the mesh up as its owner has it before the theft."""
     laptop = run.laptop
     if run.happens(0.5):
         run.deputy = run.nas

@@ -1,4 +1,4 @@
-"""What the journal returns for a time, on real databases."""
+"""The documents that the journal returns for a time, on real databases."""
 
 import sqlite3
 from contextlib import closing

@@ -26,7 +26,7 @@ LONGEST_CALL = 300.0
 class _Call(Struct):
     endpoints: tuple[Endpoint, ...]
     payloads: deque[bytes]
-    """Those that are not sent yet."""
+    """The payloads that are not sent yet."""
     began_at: float
     send_at: float
     ends_at: float

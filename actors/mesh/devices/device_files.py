@@ -1,6 +1,6 @@
 """Gives the CLI the data for a device's WireGuard config files, and records what the CLI has put into them.
 
-A device has one file for its own peer, which a spare peer may share. The response also suggests a
+A device's spare peer is in the same file as its own peer, or in a second one. The response also suggests a
 `better_peer` if devices can reach another peer more easily than this one.
 """
 

@@ -21,7 +21,7 @@ def devices_failing_over_to(inventory: Inventory, peers: Iterable[Member]) -> li
     """The devices of other peers that use one of these as a DNS server."""
     keys = {peer.key for peer in peers}
     of_others = (each.device for each in inventory.devices.values() if each.peer not in keys)
-    return sorted(each.name for each in of_others if each.has_failover and each.details and each.details.spare in keys)
+    return sorted(each.name for each in of_others if any(map(each.fails_over_to, keys)))
 
 
 def device_losses(inventory: Inventory, peers: Iterable[Member]) -> list[Problem]:

@@ -76,8 +76,9 @@ def possible_failover(context: MeshContext) -> Member | None:
     """A permanent public peer that could take over a device of this node."""
     directory = context.directory
     others = (directory.members[key] for key in sorted(directory.members.peers) if key != directory.own)
-    permanent = (each for each in others if is_public(each) and not each.is_temporary and directory.is_up(each.key))
-    return next((each for each in permanent if offers_failover(context.facts.annexes, each.key)), None)
+    online = (each for each in others if directory.is_up(each.key))
+    suitable = (each for each in online if is_public(each) and not each.is_temporary)
+    return next((each for each in suitable if offers_failover(context.facts.annexes, each.key)), None)
 
 
 def describe_spare_peer(spare: Member) -> BackupPeer:

@@ -125,7 +125,7 @@ class RecoverySigner:
         return is_new and shares_token and other.countersigner == evicted.node
 
     def _remove_role(self, role: AdminCertificate) -> list[Document]:
-        """What the void removal has undone of this admin stays undone."""
+        """This admin's changes stay undone if the void removal has undone them."""
         timeline = self._forecast.timeline
         certificates = frozenset(key for key, each in self._after.authority.issuers.items() if each.key == role.key)
         in_use = documents_in_use(self._after, timeline.own, certificates, current_certificates(self._after))

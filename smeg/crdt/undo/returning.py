@@ -1,4 +1,4 @@
-"""Finds the nodes, devices and admins that an undo would let in again, and those that it would lock out."""
+"""Finds the nodes, devices and admins that an undo would readmit, and those that it would remove."""
 
 from collections.abc import Iterator
 
