@@ -43,7 +43,7 @@ def _device_warnings(mesh: str, own: MemberRow, member_list: MemberList) -> Iter
     # `statics` lists the devices.
     devices = [row for row in member_list["statics"] if row["peer"] == own["node"] and not row["disabled"]]
     without_spare = [row["name"] for row in devices if not row["spare"]]
-    with_spare = [row["name"] for row in devices if row["spare"] and not row["failover"]]
+    with_spare = [row["name"] for row in devices if row["spare"] and not row.get("failover")]
     if without_spare:
         yield f"devices reach {mesh} only through this machine: {first_few(without_spare)}"
     if with_spare:

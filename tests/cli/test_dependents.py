@@ -14,7 +14,7 @@ def member(name, **fields):
 
 
 def device(**fields):
-    return {"name": "phone", "peer": "own", "spare": None, "failover": False, "disabled": False, **fields}
+    return {"name": "phone", "peer": "own", "spare": None, "disabled": False, **fields}
 
 
 @pytest.mark.parametrize(

@@ -190,7 +190,7 @@ _COLUMNS: Mapping[str, Cell[DeviceRow]] = {
     "IPV4": "ipv4",
     "ADDRESS": "address",
     "VIA": "via",
-    "SPARE": lambda row: f"{row['spare']} (automatic)" if row["failover"] else cell_text(row, "spare"),
+    "SPARE": lambda row: f"{row['spare']} (automatic)" if row.get("failover") else cell_text(row, "spare"),
     "EXIT": lambda row: "yes" if row["uses_exit"] else "",
     "OWNER": "owner",
     "TAGS": lambda row: cell_text({"tags": ordinary_tags(row["tags"])}, "tags"),
