@@ -1,4 +1,4 @@
-"""Declares `--reach` of `smeg-cli invite` and `device add`, and reports its effect."""
+"""Declares the options for guests, `--reach` and `--member`, and reports a reach."""
 
 from collections.abc import Callable, Collection, Iterable
 from functools import wraps
@@ -13,6 +13,10 @@ from smeg.cli.settings import CliSettings
 _option = click.option(
     "--reach", multiple=True, metavar="NAME[:PORTS]",
     help="Make the --owner a guest who reaches only this, such as nas:ssh; can be repeated.",
+)  # fmt: skip
+member_option = click.option(
+    "--member", is_flag=True,
+    help="Let a guest join as a member, who can read the whole mesh. `device add` avoids that.",
 )  # fmt: skip
 
 

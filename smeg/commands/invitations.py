@@ -75,6 +75,21 @@ class AdmissionArguments(NewcomerOptions):
     minutes."""
     via: NotRequired[Annotated[list[str], Constraints(example=["mesh.example.org"])]]
     """Up to four names or addresses, with or without a port, at which any peer may admit the new node."""
+    member: NotRequired[bool]
+    """Whether a guest may get her first member, which can read the whole mesh. A device cannot."""
+
+
+MEMBER_NEEDED = "member-needed"
+"""The code of the error for a guest's first member without `member`."""
+
+
+class CheckedMember(TypedDict):
+    is_guest: bool
+
+
+CHECK_MEMBER = Command(
+    "check-member", AdmissionArguments, CheckedMember, "Validate the terms of a new member.", actor="mesh"
+)
 
 
 class InviteRequest(AdmissionArguments):

@@ -22,6 +22,15 @@ from smeg.commands.values import (
 )
 
 
+class GuestLimits(TypedDict):
+    reach: list[str]
+    """The destinations in its owner's reach. Access rules may allow more."""
+    void_reach: list[str]
+    """Those of them whose internet access the rules have ended with `via`."""
+    ends: int | None
+    """When its access ends, in seconds since 1970. It is null if the access is permanent."""
+
+
 class MeshRow(MeshName, DnsName, Ipv4Conflict):
     interface: str
     backend: str
@@ -51,6 +60,8 @@ class MeshRow(MeshName, DnsName, Ipv4Conflict):
     epoch: int  # The number of the leader's latest roll call.
     rules_trial_until: int | None
     """When new access rules are rolled back unless an admin confirms them, in seconds since 1970."""
+    guest: GuestLimits | None
+    """Null unless this node is a guest in the mesh."""
     state: str  # `joining`, `starting`, `restarting`, `paused` or `active`.
 
 

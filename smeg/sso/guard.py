@@ -41,7 +41,7 @@ _HEADERS = {
 _STATUS = {
     "bad-argument": 400, "bad-request": 400, "sign-in-failed": 400, "grant-refused": 400, "signed-out": 401,
     "code-wrong": 403, "not-allowed": 403, "not-yours": 403, "other-site": 403, "name-taken": 409, "no-peer": 409,
-    "too-many-machines": 409, "too-many-requests": 429,
+    "too-many-machines": 409, "too-many-requests": 429, "member-needed": 403,
 }  # fmt: skip
 """The errors that visitors see. The text of any other is only logged, because it may describe the mesh or this host."""
 _log = logging.getLogger(__name__)

@@ -18,7 +18,7 @@ from smeg.client.rules_wait import await_guests_left_out
 from smeg.commands.admins import ADMIN_LIST, DEVICE_KEPT_OUT, GRANT
 from smeg.commands.declaration import Ask
 from smeg.commands.devices import DeviceOptions
-from smeg.commands.invitations import CANCEL_TOKEN, LIST_TOKENS, NewToken
+from smeg.commands.invitations import CANCEL_TOKEN, LIST_TOKENS, MEMBER_NEEDED, InviteRequest, NewToken
 from smeg.commands.members import EVICT, MEMBERS
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.owners import OWNED_MACHINES, OwnedMachine
@@ -104,11 +104,19 @@ class Leases:
     def invite(self, person: Person, policy: Policy) -> NewToken:
         self._check_may_add(person, policy)
         tags = _first_tags(person, policy)
-        lease = policy.lease
-        return create_token(
-            self._ask,
-            {"mesh": self.mesh, "role": "client", "tags": tags, "lasts": lease, "uses": 1, "expires": CODE_SECONDS},
+        request = InviteRequest(
+            mesh=self.mesh, role="client", tags=tags, lasts=policy.lease, uses=1, expires=CODE_SECONDS
         )
+        if policy.guest_members:
+            request["member"] = True
+        try:
+            return create_token(self._ask, request)
+        except LocalError as error:
+            if error.problem.code != MEMBER_NEEDED:
+                raise
+            # The daemon's words are for admins.
+            hint = "get a WireGuard file on the sign-on page, or ask an admin for `guestMembers: true` in the policy"
+            raise LocalError(MEMBER_NEEDED, "you are a guest, and guests do not join as members", hint) from error
 
     def add_device(self, person: Person, policy: Policy, label: str) -> NewFiles:
         """The file is returned only after the device has its lease."""

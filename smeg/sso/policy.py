@@ -64,6 +64,8 @@ class Policy(Struct, frozen=True):
     dns: tuple[str, ...] = ()
     failover: bool = False
     """Whether a device's spare is in its one file, and takes over automatically."""
+    guest_members: bool = False
+    """Whether a guest may get her first member, which can read the whole mesh."""
     email_tags: Mapping[str, frozenset[str]] = {}
     google_domain_tags: Mapping[str, frozenset[str]] = {}
     misspellings: tuple[Misspelling, ...] = ()
@@ -171,6 +173,7 @@ _SCALARS: Mapping[str, tuple[str, str, Callable[[str], object]]] = {
     "groupsClaim": ("groups_claim", "the name of a claim", str),
     "exit": ("exit", "true or false", _boolean),
     "failover": ("failover", "true or false", _boolean),
+    "guestMembers": ("guest_members", "true or false", _boolean),
 }
 _LISTS: Mapping[str, tuple[str, str, Callable[[str], str]]] = {
     "groups": ("groups", "a list of groups", str),

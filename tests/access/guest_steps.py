@@ -69,7 +69,7 @@ def _new_token(run, admin):
 def invite_guest(run, admin=None):
     admin = admin or run.pick(run.admins())
     admission = _Admission(run, admin)
-    if not (answer := admission.run("invite")):
+    if not (answer := admission.run("invite", "--member")):
         return None
     row = _new_token(run, admin)
     token = Token(id=row["id"], issuer=admin.id, tags=admission.tags, ends=row["ends"] or inf)

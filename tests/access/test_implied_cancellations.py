@@ -41,7 +41,9 @@ def test_a_token_that_would_give_access_back_is_cancelled_and_its_users_stay(giv
 
 
 def test_a_token_that_gives_nothing_back_stays():
-    token, admin, _, _, newcomer = with_token_of_deputy("--tag guest --owner ada --prefix 192.168.1.0/24 --lasts 1d")
+    token, admin, _, _, newcomer = with_token_of_deputy(
+        "--member --tag guest --owner ada --prefix 192.168.1.0/24 --lasts 1d"
+    )
     for command in (
         "grant host3 --tag dev --exit --prefix 192.168.2.0/24 --lasts 9d",
         "revoke host3 --tag dev --exit --prefix 192.168.2.0/24",

@@ -59,7 +59,7 @@ def prepare_withdrawals(world):
     for name in ("phone", "tablet"):
         admin.do("add-device", name=name, wireguard=admin.new_key(), spare=peer.name)
     peer.add_device("watch")
-    admin.does("invite", "--owner", "priya", "--reach", "host1:1", "--reach", "host2:1", "--lasts", "1d")
+    admin.does("invite", "--member", "--owner", "priya", "--reach", "host1:1", "--reach", "host2:1", "--lasts", "1d")
     token = admin.do("invite")["id"]
     return [
         ("revoke", "host2", "--tag", "staff"),

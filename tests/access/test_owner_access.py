@@ -47,14 +47,14 @@ def test_a_preview_names_an_invited_person_until_her_invitation_is_cancelled(adm
         return [(row["gained"], row["from"], row["services"], row["to"]) for row in found]
 
     apply(admin, "{from: 'user:priya', to: nas, ports: ssh}")
-    admin.does("invite", "--owner", "priya", "--tag", "guest")
+    admin.does("invite", "--member", "--owner", "priya", "--tag", "guest")
     assert changes() == [(False, "priya (invited)", "ssh", "nas"), (True, "priya (invited)", "http", "nas")]
     admin.does("evict-owner", "priya")
     assert changes() == []
 
 
 def test_her_access_follows_the_rules_and_her_reach(admin):
-    admin.does("invite", "--owner", "priya", "--reach", "nas:ssh")
+    admin.does("invite", "--member", "--owner", "priya", "--reach", "nas:ssh")
     assert reached(admin, "priya") == [("", "ssh", "nas")]
     assert reached(admin, "ada") == [("", "everything", "all")], "without an exit node, nobody reaches the internet"
 
@@ -76,7 +76,7 @@ def test_her_tags_are_those_of_her_machines_and_only_common_ones_suit_the_next(a
         (row,) = admin.does("owners")["owners"]
         return row["tags"], row["common_tags"]
 
-    admin.does("invite", "--owner", "ada", "--reach", "nas:ssh")
+    admin.does("invite", "--member", "--owner", "ada", "--reach", "nas:ssh")
     assert tags() == (["staff"], ["staff"])
     admin.does("grant", admin.add_device("phone"), "--owner", "ada", "--tag", "staff", "--tag", "mobile")
     assert tags() == (["mobile", "staff"], ["staff"])

@@ -18,7 +18,8 @@ from tests.mesh.admins_world import MESH
 
 pytestmark = pytest.mark.slow
 
-INVITE = "invite", "--owner", "priya", "--reach", "nas:ssh"
+GUEST = "--owner", "priya", "--reach", "nas:ssh"
+INVITE = "invite", "--member", *GUEST
 
 
 @pytest.fixture
@@ -97,7 +98,7 @@ def test_a_refused_command_changes_nothing(admin, tmp_path):
     assert "--owner" in refusal(admin, "invite", "--reach", "nas")["message"]
     assert "did you mean nas?" in refusal(admin, *INVITE, "--reach", "naas")["message"]
     refusal(admin, *INVITE, "--output", str(tmp_path / "missing" / "token"))
-    refusal(admin, "device", "add", "nas", *INVITE[1:])
+    refusal(admin, "device", "add", "nas", *GUEST)
 
 
 def test_the_api_leaves_the_rules_alone_and_accepts_the_answers_to_no_question(admin, daemon):
@@ -115,13 +116,13 @@ def test_the_api_leaves_the_rules_alone_and_accepts_the_answers_to_no_question(a
 
 def test_a_token_from_the_api_is_a_guests_and_says_what_stays_unlimited(admin, daemon):
     admin.does("grant", admin.add_device("tablet"), "--owner", "priya")
-    created = invitations.invite(daemon, {"mesh": MESH, "owner": "priya", "reach": ["nas"], "uses": 2})
+    created = invitations.invite(daemon, {"mesh": MESH, "owner": "priya", "reach": ["nas"], "uses": 2, "member": True})
     assert [each["code"] for each in created["warnings"]] == ["owner-not-limited"]
     (token,) = admin.shows("list-tokens")["tokens"]
     assert (token["role"], token["uses"], "guest" in token["tags"], reach(admin)) == ("client", 2, True, ["nas"])
 
 
-@pytest.mark.parametrize("argv", [INVITE, ("invite", "--tag", "guest"), ("device", "add", "phone", *INVITE[1:])])
+@pytest.mark.parametrize("argv", [INVITE, ("invite", "--member", "--tag", "guest"), ("device", "add", "phone", *GUEST)])
 def test_a_silent_member_prevents_a_guest(world, monkeypatch, argv):
     admin, nas, _ = world.hosts
     world.cut_off(nas)
@@ -143,38 +144,38 @@ def test_the_reach_of_a_person_whose_access_has_ended_is_replaced(world):
     admin = world.hosts[0]
     admin.does(*INVITE, "--lasts", "1m")
     world.run(70)
-    admin.does("invite", "--owner", "priya", "--reach", "nas:80", "--lasts", "1d")
+    admin.does("invite", "--member", "--owner", "priya", "--reach", "nas:80", "--lasts", "1d")
     assert reach(admin) == ["nas:80"]
 
 
 def test_a_guest_whose_only_machine_is_evicted_stays_one_and_keeps_her_reach(world):
     admin, _, laptop = world.hosts
-    world.hire(laptop, *INVITE[1:], "--lasts", "30d")
+    world.hire(laptop, "--member", *GUEST, "--lasts", "30d")
     admin.does("evict", laptop.name, "--yes")
     for command in (("invite", "--owner", "priya"), INVITE, ("device", "add", "phone", "--owner", "priya")):
         assert refusal(admin, *command)["code"] == "lasts-needed"
 
-    admin.does("invite", "--owner", "priya", "--lasts", "7d")
+    admin.does("invite", "--member", "--owner", "priya", "--lasts", "7d")
     (token,) = admin.shows("list-tokens")["tokens"]
     assert ("guest" in token["tags"], token["role"], reach(admin)) == (True, "client", ["nas:ssh"])
 
 
 def test_her_reach_stays_when_her_only_machine_is_given_back_to_her(world):
     admin, _, laptop = world.hosts
-    world.hire(laptop, *INVITE[1:])
+    world.hire(laptop, "--member", *GUEST)
     for command in ("revoke", "grant"):
         admin.does(command, laptop.name, "--owner", "priya")
     assert reach(admin) == ["nas:ssh"]
 
 
 def test_a_new_device_says_what_the_guest_may_reach(admin):
-    done = admin.cli("device", "add", "phone", "--public-key", admin.new_key(), *INVITE[1:])
+    done = admin.cli("device", "add", "phone", "--public-key", admin.new_key(), *GUEST)
     assert "the guest priya may reach nas:ssh" in done.stderr
 
 
 @pytest.mark.parametrize("peer", [(), ("--peer", "nas")])
 def test_the_file_of_a_renewed_device_follows_her_reach(admin, peer):
-    add_phone(admin, *INVITE[1:], *peer)
+    add_phone(admin, *GUEST, *peer)
     admin.does("grant", "--owner", "priya", "--reach", "192.168.7.0/24:443", "--reach", "[fc00:7::/64]:443")
     renewed = admin.does("device", "renew", "phone", "--public-key", admin.new_key())
     for subnet in ("192.168.7.0/24", "fc00:7::/64"):  # Nobody shares them.
@@ -189,7 +190,7 @@ def test_without_rules_a_new_temporary_person_needs_a_reach(admin, daemon):
     with pytest.raises(LocalError, match="say what priya may reach"):
         invitations.invite(daemon, {"mesh": MESH, "owner": "priya", "lasts": 60})
 
-    admin.does("invite", *temporary, "--reach", "all")
+    admin.does("invite", "--member", *temporary, "--reach", "all")
     admin.does("invite", *temporary)
     admin.does("invite", "--owner", "ada", "--lasts", "never")
     admin.does("invite", "--owner", "ada", "--lasts", "1d")
@@ -198,7 +199,7 @@ def test_without_rules_a_new_temporary_person_needs_a_reach(admin, daemon):
 
 
 def test_the_file_of_each_of_her_devices_follows_her_reach(admin):
-    admin.does("invite", "--owner", "priya", "--reach", "192.168.7.0/24:22")
+    admin.does("invite", "--member", "--owner", "priya", "--reach", "192.168.7.0/24:22")
     assert any("cannot route 192.168.7.0/24" in each for each in add_phone(admin, "--owner", "priya")["warnings"])
     error = refusal(admin, "device", "add", "tablet", "--owner", "priya", "--reach", "internet")
     assert error["code"] == "device-needs-exit", "the reach implies --exit, and this peer offers none"
@@ -206,7 +207,7 @@ def test_the_file_of_each_of_her_devices_follows_her_reach(admin):
 
 def test_her_file_routes_no_subnet_outside_her_reach(admin, monkeypatch):
     monkeypatch.setattr(DeviceFiles, "_unmapped_subnets", [IPv4Network("172.16.0.0/16")])
-    assert "172.16." not in add_phone(admin, *INVITE[1:])["configuration"]
+    assert "172.16." not in add_phone(admin, *GUEST)["configuration"]
     for item, routed in (("172.16.0.9:80", "172.16.0.9/32"), ("all", "172.16.0.0/16")):
         admin.does("grant", "--owner", "priya", "--reach", item)
         assert routed in admin.does("device", "renew", "phone", "--public-key", admin.new_key())["configuration"]
@@ -214,8 +215,8 @@ def test_her_file_routes_no_subnet_outside_her_reach(admin, monkeypatch):
 
 def test_the_command_that_outdates_the_file_of_her_device_says_so(admin, monkeypatch):
     monkeypatch.setattr(DeviceFiles, "_unmapped_subnets", [IPv4Network("172.16.0.0/16")])
-    add_phone(admin, *INVITE[1:])
-    commands = ("grant",), ("invite",), ("device", "add", "tablet", "--public-key", admin.new_key())
+    add_phone(admin, *GUEST)
+    commands = ("grant",), ("invite", "--member"), ("device", "add", "tablet", "--public-key", admin.new_key())
     for number, command in enumerate(commands, 1):
         done = admin.cli(*command, "--owner", "priya", "--reach", f"172.16.0.{number}:80")
         assert "phone needs a new file for this; run `smeg-cli device renew phone`" in " ".join(done.stderr.split())

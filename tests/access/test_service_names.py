@@ -57,7 +57,7 @@ def test_only_the_served_ports_count_as_reached(admin, ports, allowed, reached):
 
 
 def test_a_reach_is_granted_and_revoked_by_the_name(admin):
-    admin.does("invite", "--owner", "priya", "--reach", "wiki:80")
+    admin.does("invite", "--member", "--owner", "priya", "--reach", "wiki:80")
     assert reach(admin) == ["site:wiki:80"]
     admin.does("revoke", "--owner", "priya", "--reach", "wiki")
     assert reach(admin) == []

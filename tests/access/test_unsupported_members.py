@@ -15,7 +15,7 @@ from tests.mesh.admins_world import MESH
 pytestmark = pytest.mark.slow
 
 GOSSIP_OF_1_9 = 12
-INVITE_GUEST = "invite", "--owner", "priya", "--reach", "laptop:ssh"
+INVITE_GUEST = "invite", "--member", "--owner", "priya", "--reach", "laptop:ssh"
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ def test_a_reach_cannot_have_the_internet():
     admin = Company(1).hosts[0]
     admin.do("rules-apply", text=RULES)
     admin.world.run(2)
-    assert "`via`" in admin.refuses("invite", "--owner", "priya", "--reach", "internet:dns")["message"]
+    assert "`via`" in admin.refuses("invite", "--member", "--owner", "priya", "--reach", "internet:dns")["message"]
 
 
 class ExitUser(Machine):
@@ -43,7 +43,7 @@ def test_a_new_device_that_the_rules_leave_without_internet_is_warned_of(tag, is
 
 def test_an_earlier_reach_of_the_internet_is_shown_as_void():
     admin = Company(1).hosts[0]
-    admin.does("invite", "--owner", "priya", "--reach", "internet", "--reach", admin.name)
+    admin.does("invite", "--member", "--owner", "priya", "--reach", "internet", "--reach", admin.name)
     assert "no internet" not in admin.cli("owners").output
     admin.do("rules-apply", text=RULES)
     admin.world.run(2)

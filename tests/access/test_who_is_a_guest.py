@@ -45,7 +45,7 @@ def test_the_certificates_alone_keep_a_guest_one_until_the_tag_is_revoked():
     world = Company(3)
     admin, laptop, latecomer = world.hosts
     with patch.object(SettingSigner, "sign_for_token", return_value=()):  # The invitation's settings never arrive.
-        laptop.join(admin.do("invite", tags=["guest"], lasts=86400)["token"])
+        laptop.join(admin.do("invite", tags=["guest"], member=True, lasts=86400)["token"])
     assert [tags(host, laptop.name) for host in (admin, laptop)] == [["guest"]] * 2
 
     admin.does("grant", laptop.name, "--exit", "--lasts", "never")
@@ -62,7 +62,7 @@ def test_the_certificates_alone_keep_a_guest_one_until_the_tag_is_revoked():
 def test_an_owner_is_a_guest_while_all_her_machines_and_open_invitations_are():
     world = Company(3)
     admin, laptop, desktop = world.hosts
-    first = admin.do("invite", owner="priya", tags=["guest"])
+    first = admin.do("invite", owner="priya", tags=["guest"], member=True)
     assert (first["warnings"], warnings(admin, owner="ada"), warnings(admin)) == ([], [], [])
     second = admin.do("invite", owner="priya")
     assert [each["code"] for each in second["warnings"]] == ["guest-inherited"]
@@ -80,13 +80,13 @@ def test_a_guest_who_has_replaced_her_only_machine_stays_one():
     admin = Company(1).hosts[0]
     add_phone(admin, *GUEST)
     admin.does("device", "remove", "phone")
-    assert warnings(admin, owner="priya") == ["guest-inherited"]
+    assert warnings(admin, owner="priya", member=True) == ["guest-inherited"]
 
 
 def test_the_device_of_a_guest_counts_as_a_guest_without_the_tag():
     world = Company(2)
     admin, laptop = world.hosts
-    world.hire(laptop, *GUEST)
+    world.hire(laptop, "--member", *GUEST)
     admin.does("grant", laptop.add_device("phone"), "--owner", "priya")
     assert warnings(admin, owner="priya") == ["guest-inherited"]
 
@@ -105,7 +105,7 @@ def test_her_next_machine_is_a_client_with_her_latest_expiry_unless_the_command_
     world = Company(2)
     admin, peer = world.hosts
     world.hire(peer)
-    admin.does("invite", *GUEST, "--lasts", "1d")
+    admin.does("invite", "--member", *GUEST, "--lasts", "1d")
     latest = newest_token(admin, "--owner", "priya", "--lasts", "2d")["ends"]
     token = newest_token(admin, "--owner", "priya")
     assert (token["role"], token["ends"]) == ("client", latest)
@@ -122,7 +122,7 @@ def test_her_next_machine_is_a_client_with_her_latest_expiry_unless_the_command_
 def test_after_her_expiry_the_next_machine_needs_its_own_until_she_is_evicted():
     world = Company(2)
     admin, laptop = world.hosts
-    world.hire(laptop, *GUEST, "--lasts", "1m")
+    world.hire(laptop, "--member", *GUEST, "--lasts", "1m")
     add_phone(admin, "--owner", "priya")
     admin.does("device", "remove", "phone")
     world.run(70)
@@ -139,7 +139,7 @@ def test_only_without_rules_does_a_temporary_non_guest_get_a_warning():
     assert "--reach" not in add_phone(admin, "--lasts", "1d", name="limited")
     admin.do("rules-remove")
     admin.world.run(2)
-    assert [warnings(admin, lasts=60), warnings(admin, tags=["guest"])] == [["no-rules"], []]
+    assert [warnings(admin, lasts=60), warnings(admin, tags=["guest"], member=True)] == [["no-rules"], []]
     assert "--reach" in add_phone(admin, "--lasts", "1d", name="temporary")
     assert "--reach" not in add_phone(admin, *GUEST, name="visitor")
     assert warnings(admin) == []
@@ -150,7 +150,7 @@ def test_another_peer_has_the_tag_before_a_guests_file_is_shown():
     world = Company(2)
     admin, peer = world.hosts
     world.hire(peer)
-    admin.does("invite", *GUEST)
+    admin.does("invite", "--member", *GUEST)
     assert "is a guest" in add_phone(admin, "--owner", "priya", "--peer", peer.name)
     assert is_guest(peer, "phone")
     admin.shows("device", "renew", "phone", "--public-key", admin.new_key())
@@ -174,7 +174,7 @@ def test_an_undo_makes_no_guest_a_non_guest_unnoticed():
     admin, stolen, laptop, desktop = world.hosts
     world.hire(stolen)
     world.hire(laptop)
-    world.hire(desktop, "--tag", "guest")
+    world.hire(desktop, "--member", "--tag", "guest")
     admin.does("admin", "add", stolen.name)
     world.run(60)
     stolen.does("grant", laptop.name, "--tag", "guest")

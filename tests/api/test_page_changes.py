@@ -139,7 +139,7 @@ def test_an_extension_whose_answer_was_lost_is_not_made_twice(browser: Browser, 
 def test_a_cancelled_invitation_leaves_nothing(browser: Browser, home: Home, name: str, reach: list[str]) -> None:
     _, _, api = home
     if reach:
-        assert api.ask("POST", f"{HOME}/invites", {"owner": name, "reach": reach})[0] == 201
+        assert api.ask("POST", f"{HOME}/invites", {"owner": name, "reach": reach, "member": True})[0] == 201
 
     def state() -> object:
         people = api.get(f"{HOME}/owners")["owners"]
@@ -155,6 +155,8 @@ def test_a_cancelled_invitation_leaves_nothing(browser: Browser, home: Home, nam
         dialog.locator("[name=owner]").fill(name)
         dialog.get_by_label("Access lasts").select_option("7 days")
         dialog.get_by_role("combobox", name="Destination").select_option("ada")
+        press(page, "Invite a Linux machine as a member instead")
+        dialog.get_by_label("join as a member").check()
         with page.expect_request("**/invites"):
             press(page, "Invite")
         press(page, "Cancel")

@@ -68,6 +68,7 @@ def test_guests_reach_what_was_chosen_and_nobody_else_loses_access(world, office
         begin("tom")
         dialog.get_by_label("Access lasts").select_option("7 days")
         dialog.get_by_label("May reach").select_option("Whatever the access rules allow")
+        press(page, "Invite a Linux machine as a member instead")
         press(page, "Invite")
         dialog.get_by_role("alert").get_by_text("set 'May reach'").wait_for()
         press(page, "Add a phone instead")
@@ -79,6 +80,8 @@ def test_guests_reach_what_was_chosen_and_nobody_else_loses_access(world, office
         dialog.get_by_text("this person is called priya-nair").wait_for()
         dialog.get_by_label("Access lasts").select_option("30 days")
         choose_reach("nas", WEB)
+        press(page, "Invite a Linux machine as a member instead")
+        dialog.get_by_label("join as a member").check()
         held = []
         page.route("**/invites", lambda route: held.append(route), times=1)
         press(page, "Invite")
@@ -102,7 +105,6 @@ def test_guests_reach_what_was_chosen_and_nobody_else_loses_access(world, office
         press(page, "Add another destination")
         choose_reach("nas", "Other ports…")
         dialog.get_by_label("Port numbers").last.fill("8000")
-        press(page, "Add a phone instead")
         press(page, "Add")
         omar = Phone(world, "omar", 8)
         omar.up(take("Configuration"))
@@ -119,6 +121,7 @@ def test_guests_reach_what_was_chosen_and_nobody_else_loses_access(world, office
 
         begin("dana")
         dialog.get_by_label("May reach").select_option("Whatever the access rules allow")
+        press(page, "Invite a Linux machine as a member instead")
         press(page, "Invite")
         office.add_node("desk", take("Token"))
         expect_new("desk", {*expected, "nas:8000", "printer"})

@@ -29,7 +29,7 @@ def press_in_row(page, person, button):
 
 def test_a_draft_from_before_the_first_rules_shows_them_and_a_preview_names_an_invited_guest(browser, mesh):
     ada, _, api = mesh
-    ada.does("invite", "--owner", "priya", "--reach", "nas:ssh")
+    ada.does("invite", "--member", "--owner", "priya", "--reach", "nas:ssh")
     with opened(browser, api, refused=[409]) as page:
         dialog = page.get_by_role("dialog")
         open_rules(page)
@@ -50,7 +50,7 @@ def test_a_draft_from_before_the_first_rules_shows_them_and_a_preview_names_an_i
 def test_her_row_shows_what_she_may_reach_and_a_guest_invitation_changes_no_terms(browser, mesh):
     ada, _, api = mesh
     ada.does("rules", "apply", "-", "--yes", "--replace", input="allow: [{from: tag:staff, to: nas, ports: https}]")
-    ada.does("invite", "--owner", "bo", "--reach", "ada:ssh")
+    ada.does("invite", "--member", "--owner", "bo", "--reach", "ada:ssh")
     with opened(browser, api) as page:
         open_tab(page, "People")
         row = page.get_by_role("row", name="laptop")

@@ -75,7 +75,7 @@ def test_the_errors_of_a_guest_stand_at_their_fields(page):
     dialog.locator("[name=owner]").fill("priya")
     dialog.get_by_role("combobox", name="Destination").select_option("cy")
     dialog.get_by_role("combobox", name="Ports").select_option("Other ports…")
-    check_refused(page, "reach", "eighty", "Invite", "the port is 'eighty'")
+    check_refused(page, "reach", "eighty", "Add", "the port is 'eighty'")
 
     dialog.get_by_label("Access lasts").select_option("Until a date…")
     dialog.get_by_label("Last day").fill("2207-01-01")

@@ -76,7 +76,8 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     token = next(each["id"] for each in tokens if each["state"] == "valid")
     yield "publish-code", {"token": token, "box": "Ym94"}
     yield "cancel-token", {"token": token}
-    admin.ask("invite", mesh="home", owner="priya", tags=["guest"])
+    admin.ask("invite", mesh="home", owner="priya", tags=["guest"], member=True)
+    yield "check-member", {"owner": "priya"}
     yield "grant-reach", {"owner": "priya", "reach": ["two:ssh", "two:80"]}
     yield "revoke-reach", {"owner": "priya", "reach": ["two:80"]}
     yield "end-reach", {"owner": "priya"}

@@ -24,7 +24,7 @@ def daemons(tmp_path_factory):
 
 def test_a_code_works_once_at_a_peer_that_has_neither_its_words_nor_its_token(daemons):
     laptop, web, second = daemons
-    code = parse_code(laptop.does("invite", "--code", "--tag", "guest")["code"])
+    code = parse_code(laptop.does("invite", "--code", "--member", "--tag", "guest")["code"])
     assert code.endpoint.host == web.address
     token, (box,) = redeem_long_code(code), fetch_boxes(code)
     known = box + b"".join(path.read_bytes() for path in web.folder.rglob("*") if path.is_file())

@@ -20,7 +20,7 @@ def test_a_bridge_that_is_added_later_forwards_only_her_reach(world):
     nodes = bridge, guest, far = [Node(world.host(name), world.wireguard()) for name in ("bridge", "guest", "far")]
     side_by_side(*(node.start for node in nodes))
     bridge.call("new-mesh", name="home")
-    guest.join("home", bridge, "--owner", "priya", "--tag", "guest")
+    guest.join("home", bridge, "--owner", "priya", "--member", "--tag", "guest")
     bridge.call("new-mesh", name="lab")
     far.join("lab", bridge)
     with (bridge.host.folder / "node.yaml").open("a") as file:

@@ -54,7 +54,7 @@ def expect_never(host, targets):
 
 def admit_priya(world, admin, laptop, *reach):
     """Returns the hosts of her laptop and her phone, and the phone's addresses. Only the laptop gets `--reach`."""
-    options = [word for each in reach for word in ("--reach", each)]
+    options = ["--member", *(word for each in reach for word in ("--reach", each))]
     laptop.call("join-mesh", token=admin.ask_in_process("invite", MESH, *PRIYA, "--lasts", "30d", *options)["token"])
     phone = Phone(world)
     serve_name(phone.host)

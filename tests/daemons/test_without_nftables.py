@@ -45,7 +45,7 @@ def test_the_join_names_the_package_and_the_tunnels_follow_the_rules_and_the_gue
     admin.call("rules-remove", mesh=MESH)
     wait_for("it answers", lambda: admin.pings(bare.address(MESH)), 30)
     warning = "bare will have no tunnels to non-admins while the mesh has a guest"
-    wait_for("invite warns", lambda: warning in admin.cli("invite", "--tag", "guest").stderr, 10)
+    wait_for("invite warns", lambda: warning in admin.cli("invite", "--member", "--tag", "guest").stderr, 10)
     previewed = admin.cli("rules", "diff", "-", input="allow: [{from: ada}]")
     assert "bare cannot enforce rules, so it has no tunnels" in previewed.stderr
     assert warning in admin.cli("grant", "ada", "--tag", "guest").stderr

@@ -56,14 +56,14 @@ class Command:
 def commands(rules: str) -> list[Command]:
     """`rules` is the text that the API applies."""
     mesh = f"/meshes/{MESH}"
-    guest = {"owner": "sam", "lasts": "30d", "reach": ["m0:ssh"]}
+    guest = {"owner": "sam", "lasts": "30d", "reach": ["m0:ssh"], "member": True}
     service = {"providers": ["m0", "m1"], "ports": ["80"]}
     return [
         Command("rules check", "rules.yaml", f"POST {mesh}/rules/check", {"text": rules}),
         Command("rules apply", "rules.yaml --yes", f"PUT {mesh}/rules", {"text": rules}),
         Command("why --port", "22 m4 m0", "GET /allowed?source=m5&destination=m0&port=22"),
         Command("grant", "m0 --tag web", f"POST {mesh}/grants", {"node": "m1", "tags": ["web"]}),
-        Command("invite --reach", "m0:ssh --owner priya --lasts 30d", f"POST {mesh}/invites", guest),
+        Command("invite --reach", "m0:ssh --owner priya --lasts 30d --member", f"POST {mesh}/invites", guest),
         Command("name add", "wiki m0", f"PUT {mesh}/names/docs", {"target": "m1"}),
         Command("device add", "phone{n}", f"POST {mesh}/device-files", {"name": "tablet{n}"}),
         Command("evict-owner", "p3 --yes", f"POST {mesh}/owners/p4/evictions", {}),

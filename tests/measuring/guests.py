@@ -50,5 +50,5 @@ def _add_guest(peer: Node, number: int) -> None:
 
 def _invite(run: Callable[..., object], owner: str) -> float:
     began = time.monotonic()
-    run("invite", "--owner", owner, "--lasts", "30d", "--reach", "nas:22")
+    run("invite", "--member", "--owner", owner, "--lasts", "30d", "--reach", "nas:22")
     return time.monotonic() - began

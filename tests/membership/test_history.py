@@ -125,7 +125,7 @@ def test_tags_have_one_spelling_and_their_changes_are_listed(tmp_path: Path) -> 
     admin, member = world.hosts
     admin.ask("grant", mesh="demo", node="HOST2", tags=["Büro", "Server"], prefixes=["192.168.1.0/24"])
     admin.ask("grant", mesh="demo", node="host2", tags=["bu\u0308ro"], revoke=True)
-    admin.ask("invite", mesh="demo", tags=["guest"])
+    admin.ask("invite", mesh="demo", tags=["guest"], member=True)
     world.run(10.0, lambda: False)
     answer = ask(member, documents=True)
     details = [(row["name"], row["detail"]) for row in answer["entries"] if row["what"] == "tags-changed"]

@@ -205,7 +205,7 @@ def build(run):
     admins = list(filter(None, [laptop, run.deputy]))
     guests = []
     for host in run.others[: run.pick([1, 2])]:
-        guest = ("--owner", GUEST, "--reach", "host2:6", "--lasts", "2d")
+        guest = ("--member", "--owner", GUEST, "--reach", "host2:6", "--lasts", "2d")
         options = run.pick([("--owner", "ada"), ("--role", "client"), ("--role", "client", "--owner", "bob"), guest])
         assert run.try_token(host, invite(run, run.pick(admins), *options)["token"], via=run.pick(run.peers()))
         run.members.append(host)

@@ -55,7 +55,7 @@ def play(nodes: Mapping[str, Node]) -> dict[str, Any]:
     until("laptop knows the exit node", lambda: laptop.call("exits")["exits"])
     laptop.do(("exit", "use", "hub", *(f"--except={each}" for each in EXCEPTIONS)))
     _report_outages(laptop, visitor)
-    guest_token = hub.ask("invite", "--expires", "3650d", *_GUEST)["token"]
+    guest_token = hub.ask("invite", "--expires", "3650d", "--member", *_GUEST)["token"]
     return {
         "guest_token": guest_token,
         "answers": answers([laptop], TOUR),
@@ -68,7 +68,7 @@ def play(nodes: Mapping[str, Node]) -> dict[str, Any]:
 
 
 def _add_guest(hub: Node, visitor: Node) -> None:
-    visitor.join("home", hub, *_GUEST)
+    visitor.join("home", hub, "--member", *_GUEST)
     settle(hub, "home", len(NAMES))
     hub.do(
         ("grant", "visitor", "--prefix", "192.168.78.0/24"),

@@ -10,7 +10,7 @@ from tests.released import programs
 
 pytestmark = pytest.mark.long
 UNSUPPORTED = 10
-INVITE_GUEST = "invite", "--owner=priya", "--reach=server:ssh"
+INVITE_GUEST = "invite", "--member", "--owner=priya", "--reach=server:ssh"
 MESH = "home"
 
 

@@ -17,13 +17,25 @@ def better_peers(directory: MemberDirectory, own: OwnRecord, can_serve: bool = T
     (not `can_serve`). Public peers come first, then older certificates."""
     others = (directory.members[key] for key in directory.members.peers if key != directory.own)
     peers = [each for each in others if _is_suitable(directory, each)]
-    # `client` is the reason for being a client, and empty for a peer. These reasons are not failed tests.
-    is_reachable = own.diallable and own.client in ("", CHOSEN, METERED, UNTESTED)
-    if can_serve and is_reachable:
+    if can_serve and _is_reachable(own):
         if not all(is_private(endpoint.host) for endpoint in own.wireguard):
             return []
         peers = [each for each in peers if is_public(each)]
     return sorted(peers, key=lambda each: (not is_public(each), each.certified.serial, each.key))
+
+
+def has_public_peer(directory: MemberDirectory, own: OwnRecord) -> bool:
+    """Whether this node or a permanent online peer could serve a device that is outside its LAN."""
+    others = (each for each in better_peers(directory, own, can_serve=False) if not each.is_temporary)
+    endpoints = [endpoint for each in others for endpoint in each.record.wireguard]
+    if _is_reachable(own):
+        endpoints += own.wireguard
+    return any(may_be_public_ipv4(endpoint.host) for endpoint in endpoints)
+
+
+def _is_reachable(own: OwnRecord) -> bool:
+    # `client` is the reason for being a client, and empty for a peer. These reasons are not failed tests.
+    return own.diallable and own.client in ("", CHOSEN, METERED, UNTESTED)
 
 
 def _is_suitable(directory: MemberDirectory, member: Member) -> bool:

@@ -127,8 +127,9 @@ function tagsField() {
 // For a new machine. If all access of its owner is temporary, the duration begins as hers. For a guest it stays empty,
 // because the daemon decides what her next machine inherits.
 // `tags` is an input for the form to place, which begins with her tags.
-// `values()` gives the owner and the expiry for the API. `onchange` is told whether a duration is chosen.
-export function accessFields(client, mesh, person = null, onchange = () => {}) {
+// `values()` gives the owner and the expiry for the API. The listener of `watch` is told whether a duration is chosen.
+export function accessFields(client, mesh, person = null) {
+  let onchange = () => {};
   const owner = ownerField();
   const duration = durationField("Access lasts", [NOT_GIVEN, PERMANENT]);
   const tags = tagsField();
@@ -160,6 +161,11 @@ export function accessFields(client, mesh, person = null, onchange = () => {}) {
     fields: [...(person ? [] : owner.fields), ...duration.fields, tags.note],
     tags: tags.input,
     chooseMesh,
+    watch(listener) {
+      onchange = listener;
+      report();
+    },
+    ownerInput: owner.input,
     requireOwner: owner.require,
     ownerName: () => person?.name ?? owner.name(),
     values: () => ({

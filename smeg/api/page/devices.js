@@ -8,29 +8,43 @@ import { readable } from "./names.js";
 import { commands, errorText, h, splitWords } from "./words.js";
 
 const DEFAULT_MTU = 1280;
+const FOR_PERSON = "The person gets a WireGuard file for a phone or any computer, and needs only WireGuard.";
 
 // `person` is a row of the tab "People", or null if the form asks for the owner. `access` may come from an invitation.
-// So may `guest`, the fields of guests.js, which belong to the mesh `first`.
-export function addDevice(client, world, first, changed, person = null, access = null, guest = null) {
+// With `guest`, the fields of guests.js, the form adds a new person to the mesh `first`, and offers `invite` instead.
+export function addDevice(client, world, first, changed, person = null, access = null, guest = null, invite = null) {
   access ??= accessFields(client, first, person);
   const form = fileForm(client, world, first, null, access.tags);
   const isMeshFixed = person || guest;
   const meshes = world.meshes.length > 1 && !isMeshFixed ? meshField(world.meshes, first) : null;
   meshes?.addEventListener("change", ({ target }) => [form, access].forEach((part) => part.chooseMesh(target.value)));
-  const owner = access.ownerName();
-  const isLatin = /^(?!xn--)[a-z0-9-]+$/i.test(owner);
-  const value = isLatin ? freeName(world, `${owner.toLowerCase()}-phone`) : ""; // Scripts must not mix.
+  const name = h("input", { name: "name", required: true, maxlength: 63, placeholder: "phone" });
+  const suggestName = () => {
+    const owner = access.ownerName();
+    const isLatin = /^(?!xn--)[a-z0-9-]+$/i.test(owner);
+    name.value = isLatin ? freeName(world, `${owner.toLowerCase()}-phone`) : ""; // Scripts must not mix.
+  };
+  suggestName();
+  if (guest) {
+    access.requireOwner();
+    access.ownerInput.addEventListener("input", suggestName);
+    name.addEventListener("input", () => access.ownerInput.removeEventListener("input", suggestName));
+  }
+  const nameField = field("Device name", name);
+  const inviteButton = h(
+    "button",
+    { class: "plain link", type: "button", onclick: () => invite(access) },
+    "Invite a Linux machine as a member instead",
+  );
   const fields = [
-    h("p", {}, "Add a phone, a Mac or a Windows PC that runs the WireGuard app."),
+    h("p", {}, guest ? FOR_PERSON : "Add a phone, a Mac or a Windows PC that runs the WireGuard app."),
     meshes,
-    field("Device name", h("input", { name: "name", value, required: true, maxlength: 63, placeholder: "phone" })),
-    access.fields,
-    guest?.fields,
+    ...(guest ? [access.fields, guest.fields, inviteButton, nameField] : [nameField, access.fields]),
     form.fields,
     guest?.progress,
   ];
-  const title = person ? `Add a phone for ${readable(person.title)}` : "Add a phone";
-  open(title, fields, "Add", ({ mesh = first, ...values }) => {
+  const forWhom = person ? ` for ${readable(person.title)}` : "";
+  open(guest ? "Add a person" : `Add a phone${forWhom}`, fields, "Add", ({ mesh = first, ...values }) => {
     const body = requestBody({ ...values, ...access.values() });
     if (body.lasts && body.expires) throw new Error("Choose either 'Access lasts' or 'Valid for'.");
     if (!body.exit) delete body.exit; // A guest's reach may imply it.

@@ -33,6 +33,7 @@ const WORDS = {
   "no-root-key": [null, "add the admin on the command line, which asks for the recovery code"],
   "no-rules": [null, `to limit a guest, ${BY_REACH}`],
   "reach-needed": [null, `${BY_REACH}, or write access rules first`],
+  "member-needed": [null, "accept that above, or add a phone instead, which gets only a WireGuard file"],
   "lasts-needed": [null, "choose a value for 'Access lasts'"],
   "token-expired": [null, "ask an admin for a new invitation"],
   "peer-unanswered": [null, "check that it is online, and try again"],

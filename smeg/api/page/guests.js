@@ -38,6 +38,7 @@ export function guestFields(client, world, mesh) {
     fields: [field("May reach", kind), reach.element],
     progress,
     hidesForGuest: (fieldset) => showWhile(() => !isGuest(), fieldset),
+    showsForGuest: (fieldset) => showWhile(isGuest, fieldset),
     submit,
   };
 }

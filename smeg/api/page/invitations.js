@@ -14,10 +14,14 @@ const TYPES = [
   ["10", "Token: 10 machines, valid for 1 day"],
   ["1000", "Token: 1,000 machines, valid for 1 day"],
 ];
+const AS_MEMBER =
+  "Let this guest join as a member, who can read the names, owners and public addresses of all machines, " +
+  "the access rules, and the reasons for evictions";
 
 // `person` is a row of the tab "People", or null if the form asks for the owner. `phone` gets the chosen mesh, and the
-// fields for the owner and the duration. With `guest`, the fields of guests.js, the form adds a new person.
-export function invite(client, meshes, first, phone, person, refresh, guest = null) {
+// fields for the owner and the duration. With `guest`, the fields of guests.js, the form adds a new person,
+// and keeps the `access` that was entered for a device.
+export function invite(client, meshes, first, phone, person, refresh, guest = null, access = null) {
   const roles = choice("role", [
     ["", "default: client for a guest, otherwise peer"],
     ["peer", "peer: accepts connections if it can"],
@@ -26,7 +30,8 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
   // A peer relays for others and adds devices, so a temporary member is a client unless the admin decides otherwise.
   let isRoleChosen = false;
   roles.addEventListener("change", () => (isRoleChosen = true));
-  const access = accessFields(client, first, person, (isTemporary) => {
+  access ??= accessFields(client, first, person);
+  access.watch((isTemporary) => {
     if (!isRoleChosen) roles.value = isTemporary ? "client" : "";
   });
   const permissions = h(
@@ -36,10 +41,18 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
     field("Subnets that it may share", h("input", { name: "prefixes", placeholder: "192.168.1.0/24 …" })),
     h("label", { class: "check" }, h("input", { name: "exit", type: "checkbox" }), "Allow it to be an exit node"),
   );
-  if (guest) {
-    access.requireOwner();
-    guest.hidesForGuest(permissions);
-  }
+  const consent = h(
+    "fieldset",
+    { hidden: true, disabled: true },
+    h("label", { class: "check" }, h("input", { name: "member", type: "checkbox", required: true }), AS_MEMBER),
+  );
+  // Only the daemon knows whether an owner or a tag makes a guest's first member.
+  const askForConsent = (error) => {
+    if (error.code === "member-needed") consent.hidden = consent.disabled = false;
+    throw error;
+  };
+  guest?.hidesForGuest(permissions);
+  guest?.showsForGuest(consent);
   const addPhone = () => phone(pick?.querySelector("select").value ?? first, access);
   const pick = meshes.length > 1 ? meshField(meshes, first) : null;
   pick?.addEventListener("change", (event) => access.chooseMesh(event.target.value));
@@ -57,6 +70,7 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
     explanation,
     access.fields,
     guest?.fields,
+    consent,
     h(
       "details",
       {},
@@ -69,14 +83,15 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
     guest?.progress,
   ];
   const forWhom = person ? ` for ${readable(person.title)}` : "";
-  const send = ({ mesh = first, uses, role, exit, prefixes = "", tags }, form) => {
+  const send = ({ mesh = first, uses, role, exit, prefixes = "", tags, member }, form) => {
     const isCancelled = allowCancel(form);
     const rights = { exit: exit === "on", prefixes: splitWords(prefixes), tags: splitWords(tags) };
     if (role) rights.role = role;
+    if (member) rights.member = true;
     const create = async (body) => {
       const post = (kind, more) =>
         inviteUnlessCancelled(client, mesh, kind, { ...body, ...more }, isCancelled).finally(() => void refresh());
-      const made = await (uses ? post("invites", { uses: Number(uses), expires: DAY }) : post("codes"));
+      const made = await (uses ? post("invites", { uses: Number(uses), expires: DAY }) : post("codes")).catch(askForConsent);
       if (!made) return;
       if (uses) showToken(made, access.ownerName());
       else showCode(client, mesh, made);

@@ -32,9 +32,10 @@ const NOBODY =
   "and extend or remove all of their access at once.";
 
 export function showPeople({ client, world, mesh, changed, refresh, choose }) {
-  const addPhone = (person, access, guest) => addDevice(client, world, mesh.id, refresh, person, access, guest);
-  const inviteMachine = (person, guest) =>
-    invite(client, [mesh], mesh.id, (_, access) => addPhone(person, access, guest), person, refresh, guest);
+  const addPhone = (person, access, guest) =>
+    addDevice(client, world, mesh.id, refresh, person, access, guest, (kept) => inviteMachine(person, kept, guest));
+  const inviteMachine = (person, access, guest) =>
+    invite(client, [mesh], mesh.id, (_, kept) => addPhone(person, kept, guest), person, refresh, guest, access);
   const actions = ({ person }) =>
     h(
       "div",
@@ -46,7 +47,7 @@ export function showPeople({ client, world, mesh, changed, refresh, choose }) {
       button("Remove…", () => remove(client, world, mesh, person, changed), "danger"),
     );
   const search = h("input", { type: "search", placeholder: "Search people", "aria-label": "Search people" });
-  const onboard = button("Add a person…", () => inviteMachine(null, guestFields(client, world, mesh)), "main");
+  const onboard = button("Add a person…", () => addPhone(null, null, guestFields(client, world, mesh)), "main");
   const showMachines = (row) => personDialog(world, mesh, row, choose);
   const list = liveList(([rows, total, isAdmin]) => [
     rows.length

@@ -17,7 +17,7 @@ from smeg.cli.output import local_time
 from smeg.cli.parameters import Duration, mesh_argument, one_of, output_option, owner_option
 from smeg.cli.program import report, report_with_hint, show_done, with_settings
 from smeg.cli.qr import print_qr_code
-from smeg.cli.reach import reach_option, report_reach
+from smeg.cli.reach import member_option, reach_option, report_reach
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
 from smeg.client.accepted_domains import domains_for_newcomers, up_command
@@ -55,6 +55,7 @@ from smeg.util.notation import duration_text
 @lasts_option
 @owner_option
 @reach_option
+@member_option
 @output_option("Write the token to a new file that only you can read.")
 @with_settings
 def invite(
@@ -75,6 +76,7 @@ def invite(
     owner: str | None = None,
     reach: tuple[str, ...] = (),
     no_names: bool = False,
+    member: bool = False,
 ) -> None:
     """Create a token or short code for another machine to join.
 
@@ -95,6 +97,8 @@ def invite(
         admission["role"] = role
     if ephemeral:
         admission["ephemeral"] = True
+    if member:
+        admission["member"] = True
     set_lasts(admission, lasts)
     if via:
         admission["via"] = list(via)

@@ -11,6 +11,7 @@ import sys
 import termios
 import time
 import tty
+from collections.abc import Collection
 from contextlib import ExitStack
 
 import click
@@ -35,6 +36,7 @@ from smeg.config.foreign_files import detect_foreign_file
 from smeg.documents.pasted_tokens import extract_token, token_length
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
+from smeg.model.settings.owners import NAMED, ordinary_tags, owner_of
 from smeg.problems.clock_check import TOLERATED_SKEW_SECONDS, clock_correction_hint, skew_text
 from smeg.util.text_decoding import decode
 
@@ -105,14 +107,21 @@ def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
 
     missing = set(tags["token"]) - set(tags["member"])
     surplus = set(tags["member"]) - set(tags["token"])
-    changes = {"grant": missing, "revoke": surplus}
+    changes = {"grant": _tag_options(missing), "revoke": _tag_options(surplus)}
+    if "--owner" in changes["grant"]:  # A new owner replaces the former one.
+        changes["revoke"] = _tag_options(ordinary_tags(surplus))
     name = name_for_command(ask, mesh, tags["node"])
-    commands = [
-        f"`smeg-cli {command} {mesh} {name} --tag {' --tag '.join(sorted(differing))}`"
-        for command, differing in changes.items()
-        if differing
-    ]
-    report("hint", hint_with_admins(ask, mesh, f"an admin can change them: {' and '.join(commands)}"))
+    commands = [f"`smeg-cli {verb} {mesh} {name} {' '.join(words)}`" for verb, words in changes.items() if words]
+    if commands:
+        report("hint", hint_with_admins(ask, mesh, f"an admin can change them: {' and '.join(commands)}"))
+
+
+def _tag_options(tags: Collection[str]) -> list[str]:
+    """The options of `grant` and `revoke` for these tags. `--tag` refuses those that encode an owner."""
+    words = [word for tag in sorted(ordinary_tags(tags)) for word in ("--tag", tag)]
+    if owner := owner_of(tags):
+        words += "--owner", owner.name if owner.id.startswith(NAMED) else owner.id
+    return words
 
 
 def _tags_text(tags: list[str]) -> str:

@@ -22,7 +22,7 @@ from smeg.cli.output import (
 from smeg.cli.parameters import MESH, NODE, mesh_labels
 from smeg.cli.program import UNHEALTHY, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
-from smeg.commands.meshes import MeshRow
+from smeg.commands.meshes import GuestLimits, MeshRow
 from smeg.commands.node import METRICS, STATUS, DnsStatus, ExitStatus, GossipStatus, ServiceInUse, Status
 from smeg.commands.values import ProblemRow
 from smeg.errors import LocalError
@@ -160,6 +160,8 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
         name = cell_text(row, "name")
         yield "mesh", name if state == "active" else f"{name} ({state})"
         yield from _address_fields(row)
+        if limits := row.get("guest"):
+            yield from _guest_fields(limits)
         if row["members"]:
             yield "online", _online_text(row)
         if is_terminal and row["admins"]:
@@ -178,6 +180,16 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
     for question in result.get("asked", ()):
         text = f"by {cell_text(question, 'by')} in {cell_text(question, 'mesh')}, {ago(question['age'])}"
         yield "asked", f"{text} (refused)" if question["refused"] else text
+
+
+def _guest_fields(limits: GuestLimits) -> Iterator[tuple[str, str]]:
+    # Imported late: only a guest needs it.
+    from smeg.cli.reach import reach_text
+
+    reach = reach_text(limits["reach"], limits["void_reach"])
+    by_rules = "what access rules give it"
+    yield "guest", f"may reach {reach}, and {by_rules}" if reach else f"may reach only {by_rules}"
+    yield "expires", local_time(limits["ends"]) if limits["ends"] else "never"
 
 
 def _service_text(service: ServiceInUse) -> str:

@@ -22,6 +22,7 @@ from smeg.cli.over_ssh.local_setup import bring_up, needs_up
 from smeg.cli.parameters import name as name_type
 from smeg.cli.parameters import one_of, only_mesh, owner_option
 from smeg.cli.program import FAILED, report, with_settings
+from smeg.cli.reach import member_option
 from smeg.cli.settings import CliSettings
 from smeg.cli.setup.recovery_offer import offer_recovery_code
 from smeg.client.redaction import problem_fields
@@ -29,15 +30,16 @@ from smeg.client.remote.adding import AddJob, AddRequest, mesh_to_add_to
 from smeg.client.remote.builds import Builds
 from smeg.client.remote.machine import RemoteMachine
 from smeg.client.remote.new_machine import NewMachine
+from smeg.client.remote.own_node import LocalNode
 from smeg.client.ssh.accounts import ssh_accounts
 from smeg.client.ssh.connection import log_in
 from smeg.client.ssh.destinations import with_default_port
 from smeg.client.ssh.settings import Setting, as_options
-from smeg.commands.invitations import AdmissionArguments
+from smeg.commands.invitations import CHECK_MEMBER, AdmissionArguments
 from smeg.commands.members import RoleName
 from smeg.commands.values import MeshName
-from smeg.errors import SmegError
-from smeg.model.settings.owners import owner_tag
+from smeg.errors import SmegError, suppress_codes
+from smeg.model.settings.owners import GUEST, owner_tag
 
 _MAX_PARALLEL = 16
 _Results = dict[str, Mapping[str, object]]
@@ -56,6 +58,7 @@ class _MemberOptions(TypedDict):
     ephemeral: bool
     lasts: int | None
     owner: str | None
+    member: bool
 
 
 @click.command()
@@ -76,6 +79,7 @@ class _MemberOptions(TypedDict):
               help="For short-lived machines: they leave when stopped, and are hidden while offline.")  # fmt: skip
 @lasts_option
 @owner_option
+@member_option
 @common.package_option
 @with_settings
 def add(
@@ -113,6 +117,7 @@ def add(
             has_created_mesh = bring_up(settings, mesh)
             target_mesh = mesh_to_add_to(daemon, mesh or only_mesh(daemon))
         admission = _admission(target_mesh, options)
+        _check_guest(daemon, admission)
         request = AddRequest(daemon, target_mesh, admission, options["name"], options["ipv4_address"])
         results = _run_all(request, {host: AddJob(request, machine) for host, machine in machines.items()})
         _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
@@ -143,7 +148,17 @@ def _admission(mesh: MeshName, options: _MemberOptions) -> AdmissionArguments:
     set_lasts(admission, options["lasts"])
     if owner := options["owner"]:
         admission["owner"] = owner
+    if options["member"]:
+        admission["member"] = True
     return admission
+
+
+def _check_guest(daemon: LocalNode, admission: AdmissionArguments) -> None:
+    """Let the daemon refuse a guest before anything is installed."""
+    may_be_guest = "owner" in admission or GUEST in admission["tags"]
+    if may_be_guest:
+        with suppress_codes("unknown-command"):  # An older daemon checks only when it creates the token.
+            daemon.ask(CHECK_MEMBER(admission))
 
 
 def _conclude(settings: CliSettings, mesh: MeshName | None, results: _Results, *, changed: bool) -> int:

@@ -25,7 +25,7 @@ def test_members_list_addresses_only_while_a_guest_is_invited_or_present():
         return effective_rules(facts_of(other)).is_open, answer
 
     assert is_open_after("invite", tags=["web"])[0]
-    is_open, token = is_open_after("invite", tags=["guest"])
+    is_open, token = is_open_after("invite", tags=["guest"], member=True)
     assert not is_open
     assert is_open_after("cancel-token", token=token["id"])[0]
     assert not is_open_after("grant", node=other.name, tags=["guest"])[0]

@@ -17,6 +17,7 @@ from actors.control.reports.routes.exits import advertises_exit
 from actors.control.reports.routes.shares import ipv6_shares
 from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.shared.versions import version_of
+from smeg.acl.reach_binding import voided_by_via
 from smeg.commands.members import (
     AbsentMachine,
     Advertisements,
@@ -30,7 +31,7 @@ from smeg.commands.members import (
     Presence,
     Traffic,
 )
-from smeg.commands.meshes import MeshRow
+from smeg.commands.meshes import GuestLimits, MeshRow
 from smeg.commands.node import OwnOffer
 from smeg.commands.values import DnsName, NodeName
 from smeg.crdt.inventory import DeviceEntry
@@ -48,6 +49,7 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.model.settings.owners import has_owner, owner_of
+from smeg.model.settings.reaches import as_texts
 from smeg.model.settings.tags import tags_of_device
 from smeg.model.tunnels.interface import PeerStats
 from smeg.util.dns_labels import label_or_text
@@ -85,7 +87,17 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
         "epoch": view.epoch,
         "rules_trial_until": view.rules_trial_until or None,  # When unconfirmed access rules roll back.
         "state": view.state,
+        "guest": _guest_limits(view, member) if member is not None else None,
     }
+
+
+def _guest_limits(view: MeshView, member: Member) -> GuestLimits | None:
+    facts = view.facts
+    if member.key not in facts.guest_members:
+        return None
+    items = [item for tag in facts.tags_of(member) for item in facts.settings.reaches.get(tag, ())]
+    void = voided_by_via(facts, items)
+    return GuestLimits(reach=as_texts(items), void_reach=void, ends=member.restriction.ends)
 
 
 def own_advertisements(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[OwnOffer]:
