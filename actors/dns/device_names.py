@@ -8,11 +8,13 @@ State updates are indexed only when a device sends a query, so a node without de
 """
 
 from collections.abc import Iterator
+from ipaddress import IPv6Address
 from itertools import product
 
 import dns.message
 
 from actors.dns.exit_mailbox import Inbox
+from actors.dns.guest_names import GuestZone
 from actors.dns.responder import Responder
 from smeg import messages as m
 from smeg.dns.dns_messages import labels_of, with_recursion_available
@@ -65,8 +67,10 @@ class VisibleNames:
         self.indexed: dict[tuple[str, type[_MeshState]], _MeshState] = {}
         """The state updates that were last applied to the zone, by mesh and type."""
         self._responder = Responder(self.zone)
+        self._guest_zones: dict[IPv6Address, GuestZone] = {}
 
     def catch_up(self, latest: _LatestUpdates, accepted_domains: dict[str, str]) -> None:
+        self._guest_zones.clear()
         for started, kind in product(self.meshes, _ZONE_UPDATES):
             update = latest[started.mesh].get(kind)
             if isinstance(update, m.ZoneUpdate) and update is not self.indexed.get((started.mesh, kind)):
@@ -81,8 +85,15 @@ class VisibleNames:
         found = self.zone.find(labels_of(query.question[0].name))
         return found is not None and found.apex != self.zone.apex
 
-    def answer(self, raw: bytes, tcp: bool, now: float) -> bytes | None:
-        return with_recursion_available(self._responder.answer(raw, tcp, now))
+    def guest_zone(self, device: IPv6Address) -> GuestZone:
+        if device not in self._guest_zones:
+            self._guest_zones[device] = GuestZone(self.zone, self.meshes[0].mesh, device)
+        return self._guest_zones[device]
+
+    def answer(self, raw: bytes, tcp: bool, now: float, guest: GuestZone | None = None) -> bytes | None:
+        # The cached answers have all names, so a guest must not share them.
+        responder = self._responder if guest is None else Responder(self.zone, guest.find)
+        return with_recursion_available(responder.answer(raw, tcp, now))
 
 
 class NamesForDevices:

@@ -20,7 +20,7 @@ from ipaddress import IPv6Address
 from dns.message import Message as Query
 from msgspec import Struct
 
-from actors.dns.device_names import NamesForDevices
+from actors.dns.device_names import NamesForDevices, VisibleNames
 from actors.dns.edges.dns_forwarder import DnsForwarder, OnAnswer, is_conclusive, is_refused
 from actors.dns.edges.exit_dns import ExitDnsListener, PendingQueries, RedirectedQuery
 from actors.dns.edges.passed_queries import PassedQueries
@@ -36,7 +36,7 @@ from actors.dns.forwarding import (
     ToSplitDns,
     internet_server,
 )
-from actors.dns.query_routing import Device, DisabledDevice, ExitUser, FromZone, Reply, route_query
+from actors.dns.query_routing import Device, DisabledDevice, ExitUser, FromZone, Guest, Reply, route_query
 from actors.dns.upstream_health import UpstreamHealth
 from actors.dns.upstream_members import member_at, upstream_members
 from actors.runtime.address import ActorKind
@@ -325,7 +325,8 @@ class ExitDnsActor(Actor[Inbox, Outbox]):
                 received.reply(raw)
             case FromZone():
                 assert isinstance(client, Device), "only devices are answered from the zone"
-                received.reply(client.names.answer(received.raw, received.tcp, now))
+                guest_zone = client.guest.zone if client.guest else None
+                received.reply(client.names.answer(received.raw, received.tcp, now, guest_zone))
             case _ if not self._pending.admit(received):
                 received.reply(None)
             case _:
@@ -347,7 +348,9 @@ class ExitDnsActor(Actor[Inbox, Outbox]):
             return DisabledDevice(self._hidden_meshes()) if knows_names else None
         if device is None or device.details is None:
             is_upstream = self._is_upstream(mesh, received.client)
-            return ExitUser(self._hidden_meshes(mesh), self._node, partial(self._public_server, received), is_upstream)
+            is_guest = mesh in self._facts and received.client in self._facts[mesh].guest_devices
+            hidden = self._hidden_meshes() if is_guest else self._hidden_meshes(mesh)
+            return ExitUser(hidden, self._node, partial(self._public_server, received), is_upstream)
 
         names = self._device_names.refresh_names(mesh)
         if names is None:
@@ -364,7 +367,17 @@ class ExitDnsActor(Actor[Inbox, Outbox]):
             has_exit=device.details.exit,
             has_device_dns=self._device_dns is not None,
             is_mesh_only=is_remote and not offers_exit,
+            guest=self._guest(mesh, device, names),
         )
+
+    def _guest(self, mesh: str, device: device_list.Device, names: VisibleNames) -> Guest | None:
+        address = overlay_address(mesh, device.wireguard)
+        facts = self._facts.get(mesh)
+        if facts is not None and address in facts.devices:
+            is_guest = address in facts.guest_devices
+        else:  # A tunnel may precede the facts, or outlast them.
+            is_guest = device.details is not None and device.details.guest
+        return Guest(names.guest_zone(address), self._hidden_meshes()) if is_guest else None
 
     def _is_upstream(self, mesh: str, client: Address) -> bool:
         """Whether this host's own queries may go to this client, also by way of a local cache."""

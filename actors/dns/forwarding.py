@@ -9,8 +9,8 @@ translated into the mapped subnet that stands for the server's LAN. That invalid
 # dnspython's records have no type annotations.
 # mypy: allow-untyped-calls
 
-from collections.abc import Iterable, Iterator
-from ipaddress import IPv4Address, IPv6Address
+from collections.abc import Callable, Iterable, Iterator
+from ipaddress import IPv4Address, IPv6Address, ip_address
 
 import dns.exception
 import dns.flags
@@ -110,6 +110,8 @@ class ToSplitDns(Struct, frozen=True):
     query: dns.message.Message
     mesh: NamedMesh
     domain: DnsRecord
+    may_learn: Callable[[IPv4Address | IPv6Address], bool] | None = None
+    """For a guest: the addresses that her answer may have."""
 
     def rewrite_answer(self, answer: bytes | None, tcp: bool) -> bytes:
         """Translate the addresses in the answer. SERVFAIL if the server timed out, or its answer is malformed."""
@@ -120,6 +122,8 @@ class ToSplitDns(Struct, frozen=True):
             response.flags &= ~dns.flags.AD
             for section in (response.answer, response.authority, response.additional):
                 section[:] = self._rewrite_rrsets(section)
+            if self.may_learn is not None and response.rcode() in (dns.rcode.NOERROR, dns.rcode.NXDOMAIN):
+                response = _only_addresses(query, response, self.may_learn)
             return response.to_wire(max_size=max_answer_size(query, tcp), prefer_truncation=True, want_shuffle=False)
         except dns.message.Truncated:
             response = empty_response(query, dns.rcode.NOERROR)
@@ -149,6 +153,20 @@ class ToSplitDns(Struct, frozen=True):
 ForwardedQuery = (
     ToSplitDns | ToUpstream | ToResolvers | ToDeviceDns | ToPublicDns | ToInternetDns | ToExit | ToOriginalServer
 )
+
+
+def _only_addresses(
+    query: dns.message.Message, answer: dns.message.Message, may_learn: Callable[[IPv4Address | IPv6Address], bool]
+) -> dns.message.Message:
+    """An answer with only these addresses. It is never NXDOMAIN, so hidden names look like missing ones."""
+    response = empty_response(query, dns.rcode.NOERROR)
+    rrsets = [rrset for rrset in answer.answer if rrset.rdtype == query.question[0].rdtype]
+    addresses = (record for rrset in rrsets for record in rrset if isinstance(record, A | AAAA))
+    if records := [record for record in addresses if may_learn(ip_address(record.address))]:
+        # The name in the question replaces a chain of CNAMEs, which would reveal further names.
+        ttl = min(rrset.ttl for rrset in answer.answer)
+        response.answer = [dns.rrset.from_rdata_list(query.question[0].name, ttl, records)]
+    return response
 
 
 def _without_address_hints(record: SVCBBase) -> Rdata:

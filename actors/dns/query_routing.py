@@ -13,6 +13,9 @@ of this host that the requester must not see. The first matching row applies:
 | an exit node's user | any other | `ToResolvers` |
 | a disabled device | for any mesh, its DNS records or split DNS domains, or below `.local` | `Reply`: NXDOMAIN |
 | a disabled device | any other | `ToInternetDns` |
+| a guest's device | in a split DNS domain | `ToSplitDns`, with only the addresses that she may reach |
+| a guest's device | for an external DNS record that she may not reach | `ToInternetDns` |
+| a guest's device | for another name of a mesh that she may not reach, or a single-label name | `Reply`: NXDOMAIN |
 | another member | in an accepted domain, which is accepted only for this host | `Reply`: REFUSED |
 | this host, a container | a test lookup of the daemon (`resolver_checks.py`) | `FromZone` |
 | this host, a container, a device | in an accepted domain: a zone transfer, or the mesh is starting | `Reply` |
@@ -56,12 +59,14 @@ from actors.dns.forwarding import (
     ToSplitDns,
     ToUpstream,
 )
+from actors.dns.guest_names import GuestZone
 from smeg import messages as m
 from smeg.dns.dns_messages import empty_response, labels_of, parse_standard_query, query_name
 from smeg.dns.exit_queries import HiddenMeshes, final_answer, query_for_original_server, read_query
 from smeg.dns.zone import Zone
 from smeg.dns.zone_meshes import dotted, is_check_name
 from smeg.util.domains import is_within
+from smeg.util.replacing import replace
 
 _ADDRESS_TYPES = (RdataType.A, RdataType.AAAA, RdataType.CNAME, RdataType.HTTPS, RdataType.SVCB, RdataType.ANY)
 """Public records of these types would let a client bypass the mesh's own record for a name."""
@@ -83,6 +88,12 @@ class Container(Struct, frozen=True):
     """Whether `dnsUpstream` is configured. The host's resolver may then be a container, which would cause a loop."""
 
 
+class Guest(Struct, frozen=True):
+    zone: GuestZone
+    hidden: HiddenMeshes
+    """Has her own mesh too, because this host's resolvers may know all its names."""
+
+
 class Device(Struct, frozen=True):
     names: VisibleNames
     hidden: HiddenMeshes
@@ -92,6 +103,7 @@ class Device(Struct, frozen=True):
     """Whether the device sends all its traffic to this host."""
     has_device_dns: bool = False  # Whether `deviceDns` is configured.
     is_mesh_only: bool = False  # This host's resolvers may know its LAN, which its owner has not opened to the device.
+    guest: Guest | None = None
 
 
 class DisabledDevice(Struct, frozen=True):
@@ -191,6 +203,10 @@ def _for_device(raw: bytes, device: Device) -> Choice:
         return Reply(query)
 
     choice = _in_accepted_domain(query, device.names.zone)
+    if device.guest is not None and not isinstance(choice, Reply):
+        hidden = device.guest.hidden
+        if limited := _for_guest(query, choice, device.names, device.guest):
+            return limited
     if isinstance(choice, Reply | ToSplitDns):
         return choice
     if choice is None and device.names.has(query):
@@ -210,6 +226,28 @@ def _for_device(raw: bytes, device: Device) -> Choice:
     if device.has_device_dns:
         return ToDeviceDns(query, hidden, has_record)
     return ToResolvers(query, hidden, has_record)
+
+
+def _for_guest(
+    query: dns.message.Message, choice: ToSplitDns | ToUpstream | None, names: VisibleNames, guest: Guest
+) -> Choice | None:
+    """None if she is treated like any other device."""
+    if isinstance(choice, ToSplitDns):
+        could_ask_herself = guest.zone.may_query(choice.mesh, choice.domain)
+        return choice if could_ask_herself else replace(choice, may_learn=guest.zone.may_learn)
+
+    question = query.question[0]
+    labels = labels_of(question.name)
+    if guest.zone.find(labels) is not None:
+        return None
+    has_external_record = names.zone.mesh_of_external_name(labels) and names.zone.external.find(dotted(labels))
+    if has_external_record and not _is_mdns_name(query):
+        return ToInternetDns(query)  # The name may be public too.
+    # This host's resolvers may answer a short name from /etc/hosts.
+    is_short_name = len(labels) == 1 and question.rdtype in _ADDRESS_TYPES
+    if is_short_name or guest.hidden.has_name(question.name) or names.has(query):
+        return _error(query, dns.rcode.NXDOMAIN)
+    return None
 
 
 def _for_disabled_device(raw: bytes, device: DisabledDevice) -> Choice:

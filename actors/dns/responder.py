@@ -6,7 +6,7 @@ Answers are cached until the zone changes, because dnspython alone would reach o
 # dnspython's constructors of records have no type annotations.
 # mypy: allow-untyped-calls
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from ipaddress import IPv4Address, IPv6Address
 from itertools import islice
 
@@ -54,8 +54,10 @@ _POINTER_TYPES = {RdataType.CNAME: CNAME, RdataType.NS: NS, RdataType.PTR: PTR}
 
 
 class Responder:
-    def __init__(self, zone: Zone) -> None:
+    def __init__(self, zone: Zone, find: Callable[[Name], LookupResult | None] | None = None) -> None:
+        """`find` replaces the lookup of the zone."""
         self._zone = zone
+        self._find = find or zone.find
         self._version = zone.version
         self._cache: dict[tuple[bool, bytes], bytes] = {}
         """The answers, by transport (True for TCP) and query. Queries and answers are stored without their id."""
@@ -111,7 +113,7 @@ class Responder:
             raise dns.exception.FormError
         (question,) = query.question
         kind = question.rdtype
-        found = self._zone.find(labels_of(question.name))
+        found = self._find(labels_of(question.name))
         is_transfer = kind in (RdataType.AXFR, RdataType.IXFR, RdataType.MAILA, RdataType.MAILB)
         if found is None or is_transfer or question.rdclass not in (_IN, RdataClass.ANY):
             response.set_rcode(dns.rcode.REFUSED)
@@ -125,7 +127,7 @@ class Responder:
         response.answer = [_rrset(question.name, RdataType.CNAME, [Target(found.cname)])]
         if kind not in (RdataType.CNAME, RdataType.ANY):
             # A target outside this zone gets no records, and the SOA of the alias.
-            target = self._zone.find(found.cname) or found
+            target = self._find(found.cname) or found
             self._fill_sections(response, _name(found.cname), target, max_size, now)
 
     def _fill_sections(

@@ -91,6 +91,7 @@ class FilePlan(Struct, frozen=True, dict=True):
     """Whether the peer is another machine."""
     reach: list[Network] | None = None
     """For a guest: the networks in her reach. Any other route would only hide addresses of her own LAN."""
+    is_guest: bool = False
 
     def with_route(self, network: Network) -> FilePlan:
         """This plan with a network added to `--networks`, unless the file routes it already, or the user has chosen
@@ -120,7 +121,7 @@ class FilePlan(Struct, frozen=True, dict=True):
         if self.uses_exit:
             return "only one peer can have the default route of --exit"
         if self.dns_servers != (MESH_DNS,):
-            return "it needs the default --dns"
+            return "a guest needs `--dns mesh` for that" if self.is_guest else "it needs the default --dns"
         # Only within `fd00::/8` does the longest common prefix rule out the twin address as a source.
         if outside := [
             each for each in not_within(self.allowed_ips, parse_networks([ALL_MESHES])) if each.version == 6
@@ -229,7 +230,9 @@ class FilePlan(Struct, frozen=True, dict=True):
     @property
     def dns_servers(self) -> tuple[str, ...]:
         """By default only the peer. Android prefers any server that speaks TLS, and would ask it for mesh names."""
-        chosen = self.options.dns or (MESH_DNS,)
+        # A guest's lookups are not her host's business. But in a full tunnel, her own resolver may be unreachable.
+        default = NO_DNS if self.is_guest and not self.uses_exit else MESH_DNS
+        chosen = self.options.dns or (default,)
         return tuple(server for server in chosen if server != NO_DNS)
 
     @property

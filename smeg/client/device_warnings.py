@@ -148,7 +148,9 @@ def _routing_notes(plan: FilePlan) -> Iterator[str]:
 
 
 def _dns_notes(plan: FilePlan) -> Iterator[str]:
-    if plan.dns_servers[:1] != (MESH_DNS,):
+    if not plan.dns_servers and not plan.options.dns:
+        yield "a guest's file leaves DNS alone; with `--dns mesh`, it resolves the names that it may reach"
+    elif plan.dns_servers[:1] != (MESH_DNS,):
         example = f"{plan.peer['name']}.{plan.peer['domain']}"
         yield f"with --dns as given, the device cannot resolve the mesh's names, such as {example}"
     elif plan.host["runs_dns_server"] and not plan.host["has_device_dns"]:

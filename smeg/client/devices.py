@@ -7,7 +7,7 @@ Error codes call a device "static".
 import os
 import socket
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from ipaddress import IPv6Address, ip_address
 from typing import NotRequired
@@ -17,7 +17,14 @@ from smeg.client.device_file_names import SPARE_SUFFIX, file_name
 from smeg.client.device_peers import DevicePeer, choose_peer
 from smeg.client.device_plan import FilePlan, plan_files
 from smeg.client.device_warnings import endpoint_warnings, notes, other_warnings
-from smeg.client.guests import add_reach, check_newcomer, guest_routes
+from smeg.client.guests import (
+    add_reach,
+    check_newcomer,
+    destination_text,
+    device_tags,
+    guest_destinations,
+    guest_routes,
+)
 from smeg.client.inviting import may_be_admin
 from smeg.client.polling import poll_for, poll_with_backoff
 from smeg.client.rules_wait import await_guests_left_out
@@ -36,6 +43,7 @@ from smeg.commands.devices import (
     AddDeviceRequest,
     AddedDevice,
     DeletedDevice,
+    Destination,
     DeviceOptions,
     DevicePeersRequest,
     FileTemplate,
@@ -44,7 +52,7 @@ from smeg.commands.devices import (
     PreparedMove,
 )
 from smeg.commands.exits import EXITS
-from smeg.commands.invitations import GUEST_INHERITED, NewcomerOptions
+from smeg.commands.invitations import GUEST_INHERITED, CheckedNewcomer, NewcomerOptions
 from smeg.commands.members import EVICT, MEMBERS, DeviceRow, Evicted
 from smeg.commands.values import Changed, Delivered, ProblemRow, joint_delivery, problem_row
 from smeg.documents.addresses import overlay_address
@@ -54,6 +62,7 @@ from smeg.errors import LocalError, Problem, SmegError, suppress_codes
 from smeg.model.devices.files import best_endpoint
 from smeg.model.devices.proofs import create_proof, device_key
 from smeg.model.routes.load_balancing import part_of
+from smeg.model.settings.owners import GUEST
 from smeg.util.dns_labels import label_or_text
 from smeg.util.domains import DEFAULT_ZONE, without_zone
 from smeg.util.prefixes import parse_networks
@@ -63,6 +72,7 @@ GUEST_TAG_SECONDS = 20.0
 """How long a guest's file waits for its peer to have the tag."""
 READY_SECONDS = 10.0
 """How long a file waits for its peer to set up forwarding and DNS."""
+MAX_NOTED_DESTINATIONS = 10
 
 
 class NewDeviceFields(Changed):
@@ -96,6 +106,8 @@ class NewFiles(NewDeviceFields, Delivered):
     spare_file_name: NotRequired[str]
     ends: NotRequired[int | None]
     """When the access ends unless an admin extends it, in seconds since 1970. A permanent device lacks this field."""
+    destinations: NotRequired[list[Destination]]
+    """Only for a guest: what the device may reach in this mesh."""
 
 
 class RemovedDevice(DeletedDevice):
@@ -116,7 +128,7 @@ def new_device(
     warn: Callable[[list[str]], None] = lambda warnings: None,
     lasts: int | None = None,
     reach: list[str] | None = None,
-    awaits_tags: bool = False,
+    later_tags: Collection[str] = (),
     move: PreparedMove | None = None,
 ) -> Iterator[NewFiles]:
     """Add or `renew` a device, and yield its config files. Without `public_key`, the files hold the only copy of a new
@@ -126,7 +138,7 @@ def new_device(
     `lasts` is an expiry that an admin can extend, in seconds.
     `reach` is added to that of the owner after the `with` block. A guest's file routes the subnets in her reach, or a
     warning says why it cannot.
-    `awaits_tags` says that the `with` block tags the device, so that the access rules cannot be checked before.
+    `later_tags` are those that the `with` block gives the device, so that the access rules cannot be checked before.
     A renewal with a `move` from `prepare_move` takes the device to another peer.
     """
     mesh = options["mesh"]
@@ -152,7 +164,9 @@ def new_device(
         peer = choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
     with peer.parsing():
         plan = _plan(peer, options, renew, move)
-        routes = guest_routes(ask, options, checked, plan.device.get("wireguard"), move["tags"] if move else ())
+        tags = device_tags(ask, options, plan.device.get("wireguard"), move["tags"] if move else ())
+        routes = guest_routes(ask, mesh, checked, tags)
+        plan = replace(plan, is_guest=routes is not None or GUEST in later_tags)
         plan, unrouted = _with_reach(plan, routes)
         if plan.has_failover:
             plan.check_failover()
@@ -182,8 +196,10 @@ def new_device(
             if not renew:
                 _add_remarks(files, map(problem_row, await_guests_left_out(ask, mesh)))
         _add_remarks(files, _await_ready(peer, plan, added))
+        if plan.is_guest:
+            _add_destinations(ask, files, plan, checked, {*tags, *later_tags}, arguments["wireguard"])
         gets_internet_by_reach = checked["uses_exit"]  # The reach is signed only after the file is delivered.
-        if plan.uses_exit and not gets_internet_by_reach and not awaits_tags:
+        if plan.uses_exit and not gets_internet_by_reach and not later_tags:
             denial = denial_of_internet(ask, mesh, added["name"], added["address"])
             _add_remarks(files, [problem_row(denial)] if denial else [])
         if reach:  # The device's name may have made a destination ambiguous.
@@ -230,6 +246,21 @@ def _await_ready(peer: DevicePeer, plan: FilePlan, added: AddedDevice) -> list[P
         reason = error.problem.message
     message = f"{name} may not have set up forwarding and DNS for the device yet: {reason}"
     return [problem_row(Problem("device-not-ready", message, f"see `smeg-cli status` on {name}"))]
+
+
+def _add_destinations(
+    ask: Ask, files: NewFiles, plan: FilePlan, checked: CheckedNewcomer, tags: Collection[str], key: str
+) -> None:
+    try:
+        found = guest_destinations(ask, plan.peer["mesh"]["id"], checked, tags, key, plan.allowed_ips)
+    except LocalError as error:  # The file may hold the only copy of a key that is valid already.
+        message = f"the addresses that the guest may reach are not known: {error.problem.message}"
+        _add_remarks(files, [problem_row(Problem(error.problem.code, message, "see `smeg-cli members`"))])
+        return
+    files["destinations"] = found
+    files["remarks"] += (f"the device reaches {destination_text(each)}" for each in found[:MAX_NOTED_DESTINATIONS])
+    if len(found) > MAX_NOTED_DESTINATIONS:
+        files["remarks"].append(f"the device reaches {len(found) - MAX_NOTED_DESTINATIONS} more destinations")
 
 
 def _with_reach(plan: FilePlan, routes: GuestRoutes | None) -> tuple[FilePlan, list[str]]:

@@ -93,7 +93,8 @@ class ConfigFileOptions(TypedDict):
     """The MTU of the device's tunnel, in bytes. Default: 1280."""
     dns: NotRequired[list[str]]
     """The addresses of the device's DNS servers. The word `mesh` stands for its peer, and `none` leaves the DNS
-    settings of the device unchanged. An empty list or `auto` restores the default."""
+    settings of the device unchanged. An empty list or `auto` restores the default: `mesh`, or for a guest without
+    `exit`, `none`."""
 
 
 class AtPeer(TypedDict):
@@ -370,6 +371,30 @@ class GuestRoutes(TypedDict):
 
 GUEST_ROUTES = Command(
     "guest-routes", GuestRoutesRequest, GuestRoutes, "The networks that the file of a guest's device may route.",
+    actor="control", access="viewers", requires=("members",),
+)  # fmt: skip
+
+
+class GuestDestinationsRequest(InMesh):
+    wireguard: str
+    """The public WireGuard key by which the access rules know the device."""
+    tags: list[str]
+    """Includes the id of its owner."""
+    destinations: NotRequired[list[str]]
+    """Instead of the owner's present reach: the destinations of one that is not signed yet, and their ids."""
+
+
+class Destination(TypedDict):
+    name: str
+    addresses: list[str]
+
+
+class GuestDestinations(TypedDict):
+    destinations: list[Destination]
+
+
+GUEST_DESTINATIONS = Command(
+    "guest-destinations", GuestDestinationsRequest, GuestDestinations, "The addresses that a guest's device may reach.",
     actor="control", access="viewers", requires=("members",),
 )  # fmt: skip
 

@@ -87,8 +87,11 @@ class ZoneMeshes:
         return self._meshes[mesh_id]
 
     def allows_queries_from(self, address: IPv4Address | IPv6Address) -> bool:
-        networks = (network for mesh in self.started.values() for network in mesh.networks)
-        return address.is_loopback or any(address in network for network in networks)
+        if address.is_loopback:
+            return True
+        if any(address in mesh.facts.guest_devices for mesh in self.started.values()):
+            return False  # It has to ask its peer, which limits the names to its reach.
+        return any(address in network for mesh in self.started.values() for network in mesh.networks)
 
     def mesh_of_external_name(self, name: Name) -> str | None:
         """The id of the mesh that this host's owner lets define this name. None for names in the meshes' own zones."""

@@ -228,6 +228,17 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
                 found.add(address)
         return frozenset(found)
 
+    @cached_property
+    def guest_devices(self) -> Mapping[IPv4Address | IPv6Address, IPv6Address]:
+        """By each of its addresses, the IPv6 address of every device that is a guest, or whose peer is one."""
+        found: dict[IPv4Address | IPv6Address, IPv6Address] = {}
+        for address, (peer, _) in self.devices.items():
+            if address in self.guests or peer in self.guest_members:
+                found[address] = address
+                if address in self.device_ipv4:
+                    found[self.device_ipv4[address]] = address
+        return found
+
     @property
     def expects_guests(self) -> bool:
         return bool(self.guests) or self.awaits_guest

@@ -156,7 +156,7 @@ class Leases:
         raise LocalError("no-peer", f"no peer can take the device: {reason}", "ask an admin to run `smeg-sso status`")
 
     def _add_with_lease(self, options: DeviceOptions, tags: list[str], lease: int) -> NewFiles:
-        with new_device(self._ask, options, None, awaits_tags=True) as files:
+        with new_device(self._ask, options, None, later_tags=tags) as files:
             self._ask(GRANT({"mesh": self.mesh, "node": files["address"], "tags": tags, "lasts": lease}))
             if GUEST in tags:
                 peer = choose_peer(self._ask, {"mesh": self.mesh, "peer": options.get("peer")})

@@ -8,6 +8,7 @@ from zipfile import ZipFile
 
 from smeg.api.qr import svg
 from smeg.client.devices import NewFiles
+from smeg.client.guests import destination_text
 from smeg.commands.owners import OwnedMachine
 from smeg.errors import Problem
 from smeg.model.settings.owners import ordinary_tags
@@ -131,6 +132,7 @@ def device(files: NewFiles) -> str:
         *for_both_tunnels,
         *(_steps(system, link, how, main) for system, (link, how) in _APPS.items()),
         *(part for name, text in texts.items() for part in _tunnel(name, text)),
+        *(_h("p", f"You can reach {destination_text(each)}.") for each in files.get("destinations", ())),
         _h("p", _AFTER_EXPIRY),
         *(_h("p", f"For your admin: {each}.") for each in files["warnings"]),
         _back(),

@@ -202,3 +202,10 @@ def test_the_spare_of_a_failover_is_given_by_its_address():
     made = plan(device={"spare": {"name": "two", "endpoints": ["home.test:443"]}, "failover": True})
     assert str(made.failover_endpoint) == "203.0.113.7:443"
     assert any("if that address changes" in each for each in notes(made))
+
+
+@pytest.mark.parametrize(("given", "servers"), [({}, ()), ({"exit": True}, ("mesh",)), ({"dns": ["mesh"]}, ("mesh",))])
+def test_a_guests_file_has_dns_only_for_a_full_tunnel_or_on_request(given, servers):
+    planned = replace(plan(**given), is_guest=True)
+    assert planned.dns_servers == servers
+    assert ("--dns mesh" in planned.why_no_failover()) == (not servers)

@@ -19,6 +19,7 @@ _NEED_ARGUMENTS = (
     "rules-preview",
     "identify",
     "guest-routes",
+    "guest-destinations",
     "prepare-move",
     "connection-source",
     "judge-connections",
@@ -89,6 +90,7 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     with _webhook() as url:
         yield "notify-add", {"url": url, "watch": ["two"], "ignore": ["tag:laptop"]}
     yield from ((each.name, {}) for each in COMMANDS if each.effect == "read" and each.name not in _NEED_ARGUMENTS)
+    yield "guest-destinations", {"wireguard": KEY, "tags": ["user--ada"], "destinations": ["all"]}
     yield "guest-routes", {"owners": [], "destinations": ["two"]}
     yield "why", {"destination": "two"}
     yield "why", {"destination": "two", "port": "ssh"}

@@ -138,3 +138,20 @@ def test_a_bridge_and_a_subnet_stay_open_to_all_but_her(world):
     expect(laptop.host, [PRINTER], "printer")
     admin.cli_in_process("revoke", MESH, *PRIYA, "--reach", "mesh:work")
     expect(laptop.host, at_far, "refused")
+
+
+@pytest.mark.long
+def test_her_file_needs_no_resolvconf_and_with_mesh_dns_finds_only_her_reach(world):
+    admin, nas = start(world, "admin", "nas")
+    form_mesh([admin, nas], MESH)
+    phone = Phone(world)
+    phone.host.run(["ln", "-sf", "/bin/false", "/run/home/bin/resolvconf"])
+    (destination,) = phone.scan(admin, MESH, *PRIYA, "--reach", "nas:8000")["destinations"]
+    assert set(destination["addresses"]) == set(addresses(admin, "nas"))
+    expect(phone.host, destination["addresses"], "nas")
+
+    laptop = Phone(world, "mac", 8)
+    laptop.scan(admin, MESH, *PRIYA, "--dns", "mesh")
+    wait_for_value("she finds nas", lambda: laptop.curl("http://nas:8000/").strip(), "nas", 30)
+    for hidden in ("admin", "admin.home.smeg", *addresses(admin, "admin")):
+        assert laptop.host.run(["getent", "hosts", hidden], check=False, timeout=GENEROUS).stdout == ""

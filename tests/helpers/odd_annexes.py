@@ -60,6 +60,7 @@ _OWN_ARGUMENTS = {
     "rules-check": {"port": 22},
     "rules-preview": {"port": 22, "change": "remove"},
     "judge-connections": {"rows": [], "incomplete": ["192.168.1.5"]},
+    "guest-destinations": {"wireguard": "", "tags": ["user--ada"], "destinations": ["all"]},
     "guest-routes": {"owners": [], "destinations": ["host1"]},
 }
 

@@ -13,8 +13,9 @@ from tests.helpers.builders import secret
 def test_the_ring_keeps_the_latest_events_in_annexes_that_fit():
     seed, bodies, events = secret("peer"), {}, []
     peer = node_key(seed)
+    longest = "a" * 63, peer, node_id(peer), "192.168.255.254"
     for number in range(KEPT_EVENTS + 2 * SEGMENT_EVENTS + 1):
-        events.append(DeviceEvent(DeviceChange.DISABLED, MAX_TIME - number, "a" * 63, peer, node_id(peer)))
+        events.append(DeviceEvent(DeviceChange.DISABLED, MAX_TIME - number, *longest))
         label, body = device_log.append(bodies.values(), events[-1])
         bodies[label] = body
     assert device_log.read_events(bodies.values()) == events[-KEPT_EVENTS - 1 :]

@@ -69,7 +69,7 @@ def log_event(context: MeshContext, what: DeviceChange, device: Device, request:
     action = actions.get(what)
     at = action.at if action else context.setting_signer.mesh_time()
     admin = request.get("admin", "") if request.get("remote") else ""
-    return DeviceEvent(what, at, device.name, device.wireguard, admin)
+    return DeviceEvent(what, at, device.name, device.wireguard, admin, details.ipv4)
 
 
 def plan_device(context: MeshContext, request: AddDeviceRequest) -> Newcomer:

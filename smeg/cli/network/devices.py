@@ -50,7 +50,8 @@ _FILE_OPTIONS = (
                  help=f"The MTU of the tunnel. Default for a new device: {MIN_DEVICE_MTU}."),
     click.option("--dns", multiple=True, metavar="LIST",
                  help="The device's DNS servers, or `none` to leave its DNS unchanged. Member names resolve only if "
-                     "the word `mesh` comes first, as in mesh,9.9.9.9. Default: `mesh`."),
+                     "the word `mesh` comes first, as in mesh,9.9.9.9. Default: `mesh`, or for a guest without "
+                     "--exit, `none`."),
     click.option("--failover", type=NODE, metavar="PEER",
                  help="Add this other peer to the file. It takes over automatically while the first is down."),
     click.option("--spare", type=NODE, metavar="PEER",

@@ -43,6 +43,8 @@ class DeviceEvent(Struct, frozen=True, omit_defaults=True):
     """The key of the device. For a renewal, the new one."""
     admin: str = ""
     """The id of the admin's key that has signed a remote command. Empty for a command on the peer."""
+    ipv4: str = ""
+    """The address in its file, by which `connections` names a removed device. Empty before 2.1."""
 
 
 class Segment(Struct, frozen=True):

@@ -36,11 +36,11 @@ _DRAWS_FOR_LISTED = 2 * device_list.MAX_LISTED
 
 def address_in_file(device: Device) -> IPv4Address | None:
     """The IPv4 address in a device's config file. None if it is invalid, or the device is from `export --static`."""
-    return _parse_device_address(device.details.ipv4) if device.details is not None else None
+    return parse_device_address(device.details.ipv4) if device.details is not None else None
 
 
 @lru_cache(maxsize=4096)
-def _parse_device_address(text: str) -> IPv4Address | None:
+def parse_device_address(text: str) -> IPv4Address | None:
     try:
         address = IPv4Address(text)
     except ValueError:
@@ -93,7 +93,7 @@ def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
             if not label.startswith(device_details.LABEL_PREFIX):
                 continue
             details = device_details.read_body(annex.body)
-            if details is not None and _parse_device_address(details.ipv4) is not None:
+            if details is not None and parse_device_address(details.ipv4) is not None:
                 return True
     return False
 

@@ -4,7 +4,7 @@ The member is not trusted. Its addresses are parsed, and never shown as sent. A 
 the member neither protects its destination nor has refused its own device. So it can lie only about what it enforces.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import ip_address, ip_network
 
 from msgspec import Struct
@@ -15,6 +15,7 @@ from smeg.acl.services import EVERYTHING, LAST_PORT, Service, Services, intersec
 from smeg.acl.verdicts import Evaluator, Side
 from smeg.commands.connections import ConnectionRow, LoggedRow
 from smeg.documents.keys import NodeKey
+from smeg.util.replacing import replace
 
 ELSEWHERE = "elsewhere"
 """The destination of all that a member other than an exit node forwards. No rule is about it."""
@@ -28,9 +29,10 @@ class _Judged(Struct, frozen=True):
 
 
 class LogJudge:
-    """Judges the log of the member `node` by one set of rules."""
+    """Judges the log of the member `node` by one set of rules. `last_holders` names the addresses that nobody has."""
 
-    def __init__(self, access: Access, node: NodeKey) -> None:
+    def __init__(self, access: Access, node: NodeKey, last_holders: Mapping[Network, Entity] | None = None) -> None:
+        self._last_holders = last_holders or {}
         self._is_open = access.rules is None
         self._evaluator = Evaluator(access.at_exit(node), ())
         self._internet = self._evaluator.side(access.internet_index)
@@ -64,7 +66,10 @@ class LogJudge:
 
         is_elsewhere = destination is self._internet and self._node not in destination.entity.via
         allowed = services
-        if not is_elsewhere and not (self._is_open and source.index is None):
+        has_gone_end = destination.index is None or (source.index is None and address in self._last_holders)
+        if has_gone_end:
+            allowed = ()
+        elif not is_elsewhere and not (self._is_open and source.index is None):
             reached = self._evaluator.verdict(source, destination, services).reached
             allowed = intersection(services, reached)
 
@@ -80,19 +85,29 @@ class LogJudge:
         return _Judged(named, allowed)
 
     def _source(self, address: Network) -> Side:
-        """Its owner. An address that nobody has now, such as that of a former member, stands for itself."""
+        """Its owner. An address that no known machine has had stands for itself."""
         nobody = Side(Entity(Kind.OUTSIDE, str(address), str(address), (address,)), None, address)
         owners = (each for each in self._evaluator.sides_at(address, is_source=True) if each.index is not None)
-        return next(owners, nobody)
+        return next(owners, None) or self._gone_host(address) or nobody
+
+    def _gone_host(self, address: Network) -> Side | None:
+        """The mark tells it from a machine that has its name now."""
+        host = self._last_holders.get(address)
+        return None if host is None else Side(replace(host, name=f"{host.name} (gone)"), None, address)
 
     def _destination(self, source: Side, row: LoggedRow) -> Side | None:
         if not row["destination"]:
             return self._internet
         address = _host(row["destination"])
+        if address is None:
+            return None
         is_own_device = source.entity.kind is Kind.DEVICE and source.entity.is_protected_by(self._node)
         # Of a connection that the peer lets through, only the destination knows the outcome.
         is_refused_by_peer = is_own_device and row["outcome"] == "failed"
-        for side in self._evaluator.sides_at(address, is_source=False) if address else ():
+        sides = self._evaluator.sides_at(address, is_source=False)
+        if not sides and (gone := self._gone_host(address)):
+            sides = [gone]
+        for side in sides:
             reached = self._evaluator.destination_for(source.entity, side)
             is_enforced_here = is_refused_by_peer or reached.entity.is_protected_by(self._node)
             if reached.entity.kind is not Kind.INTERNET and is_enforced_here:

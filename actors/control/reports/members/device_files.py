@@ -99,14 +99,16 @@ class DeviceFiles:
         self, peer: NodeKey, device: Device, details: DeviceDetails, file: FileInputs
     ) -> Iterator[str]:
         options = file.options or FileOptions()
-        uses_own_dns = peer == self._own and (not options.dns or MESH_DNS in options.dns)
-        if uses_own_dns and file.domain != self._domain:
+        reach = self._reach_of(peer, device)
+        has_mesh_dns_by_default = reach is None or details.exit
+        has_mesh_dns = MESH_DNS in options.dns if options.dns else has_mesh_dns_by_default
+        if peer == self._own and has_mesh_dns and file.domain != self._domain:
             yield f"the DNS domain is now {self._domain}, not {file.domain}"
 
         if not details.exit:  # A full tunnel routes everything, and no release gave it a second DNS server.
             if not options.dns and self._is_before_2_0(file):
                 yield SECOND_DNS_REASON
-            inputs = peer, file, self._reach_of(peer, device)
+            inputs = peer, file, reach
             if inputs not in self._missing:
                 self._missing[inputs] = self._missing_routes(*inputs)
             if missing := self._missing[inputs]:

@@ -10,6 +10,7 @@ from math import inf
 from msgspec import Struct, field
 
 from actors.control.mailbox import Update
+from actors.control.reports.shared.gone_hosts import GoneHosts
 from actors.control.reports.shared.path_history import PathHistory
 from smeg import messages as m
 from smeg.commands.exits import Advertiser
@@ -94,6 +95,7 @@ class MeshView(Struct):
     """The present WireGuard endpoints of this node, while it may sign no record after a restore."""
     history: PathHistory = field(default_factory=PathHistory)
     former_members: FormerMembers = field(default_factory=FormerMembers)
+    gone_hosts: GoneHosts = field(default_factory=GoneHosts)
     preshared: m.PresharedKeyStatuses = field(default_factory=lambda: m.PresharedKeyStatuses(""))
     found_at: Mapping[bytes, Endpoint] = field(default_factory=dict)
     """Where a member has answered when this node used its join code (`up CODE`), by CurveZMQ key."""
@@ -150,6 +152,8 @@ class MeshView(Struct):
                 self.dead_since = message.since
                 self.observed_failures = message.witnessed
             case m.FactsChanged():
+                if self.snapshot is not None:
+                    self.gone_hosts.remember(self.snapshot.facts, message.facts)
                 self.snapshot = message
                 self.admin_count = len({admin.key for admin in message.authority.admins})
             case m.AdvertisementsChanged():
