@@ -32,6 +32,7 @@ from smeg.model.membership.name_resolution import (
 )
 from smeg.model.settings import owners
 from smeg.model.settings.tags import parse_tags, requested_tags
+from smeg.util.dns_labels import label_or_text
 
 _DeviceAddress = IPv6Address
 _Match = NodeKey | _DeviceAddress
@@ -191,26 +192,36 @@ def _describe(directory: MemberDirectory, inventory: Inventory, found: _Match) -
     return f"{entry.label} ({entry.state})"
 
 
+def owner_id(context: MeshContext, text: str) -> str:
+    """The id of the person whom `--owner` means. Raises `LocalError`."""
+    return owners.owner_tag(text, context.facts.settings.ended_owners)
+
+
 def resolved_tags(context: MeshContext, arguments: Mapping[str, Any]) -> frozenset[str]:
     """The `tags` of a request, and those of its `owner`, who may have signed in. Raises `LocalError`.
 
     A person who signs in chooses her own name at the identity provider. So only her id can give her a machine."""
-    tags = requested_tags(arguments)
+    tags = requested_tags(arguments, context.facts.settings.ended_owners)
     text = arguments.get("owner")
     if not text:
         return tags
 
-    id_ = owners.owner_tag(text)
+    id_ = owner_id(context, text)
     names_by_id = dict(sorted(context.inventory.owners(context.wall())))
-    namesakes = [each for each, name in names_by_id.items() if owners.NAMED + name == id_]
+    label = label_or_text(text.removeprefix("user:"))
+    namesakes = [] if owners.id_in(label) else [each for each, name in names_by_id.items() if name == label]
     if arguments.get("revoke"):
-        return tags if owners.is_owner_id(text) else tags.union(namesakes)
+        return tags.union(namesakes)
 
     if id_.startswith(owners.SIGNED_IN):
         if id_ not in names_by_id:
             raise LocalError("unknown-owner", f"no owner has the id {id_}", "give the person's name to see the id")
         return parse_tags([*tags, owners.NAME + names_by_id[id_]])
 
+    if earlier := [each for each in namesakes if each != id_ and each.startswith(owners.NAMED)]:
+        choices = " or ".join(map(owners.unique_name, earlier))
+        hint = f"for that person, give --owner {choices}; otherwise --owner {owners.unique_name(id_)}"
+        raise LocalError("ambiguous-owner", f"an earlier {label} still has a machine or an invitation", hint)
     if namesakes and id_ not in names_by_id:
         message = f"{names_by_id[namesakes[0]]} is the name of a person who has signed in"
         hint = f"for that person, give --owner {' or '.join(namesakes)}; for somebody else, choose another name"

@@ -1,11 +1,11 @@
 """Resolves the names in new access rules to the ids of members, devices and meshes.
 
-No member can invalidate a rules file by the names that it takes: a group or a service takes precedence over a member of
-the same name, and a name that has become ambiguous stays with the node for which the current rules were signed. So does
-a name that nobody has any more, after that node was renamed.
+A name that the current rules use stays with its *holder*, even if that was renamed or is gone, unless the admin asks to
+*rebind* it. A group or a service takes precedence over a member of the same name. So no member gains access, or
+invalidates a rules file, by the names that it takes.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from difflib import get_close_matches
 
 from smeg.acl.access import Names
@@ -24,6 +24,7 @@ Diagnostics = list[tuple[int, str]]
 class NameLookup:
     """The result of resolving the names in one file against the `entities`: a mesh's members, devices and subnets.
     `meshes` maps mesh ids to names. `current` has the ids in the current rules, and `former` those of past members.
+    `current_names` are all names in the current rules.
     """
 
     def __init__(
@@ -33,18 +34,27 @@ class NameLookup:
         meshes: Mapping[str, str],
         current: Names,
         former: Iterable[str],
+        rebind: Collection[str],
+        current_names: Iterable[str],
     ) -> None:
         self.ids: dict[str, tuple[str, ...]] = {}
         self.mistakes: Diagnostics = []
         self.warnings: Diagnostics = []
         self.rebound: list[str] = []
         """The names that now resolve to another node than in the current rules."""
+        self.rebindable: list[str] = []
+        """The names that stay with their holder, although another has them now."""
         self.services: set[str] = set()
         """The names that mean services. They get no ids, because they are signed as `site:NAME`."""
         self._rules = rules
+        self._rebind = rebind
         self._known_services = service_names(entities)
         self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.DEVICE)]
+        self._hosts_by_id = {host.id: host for host in self._hosts}
         self._sites = {entity.site for entity in entities}
+        # A service is signed as `site:NAME`, so that is all that remains of a removed one.
+        dropped = {name for name in current_names if name.startswith("site:") and name not in rules.lines}
+        former_services = {name.removeprefix("site:") for name in dropped} - self._sites - current.keys()
 
         # The current rules may name a node by its id, or by a prefix of it.
         named_by_id = []
@@ -61,15 +71,19 @@ class NameLookup:
             if name in rules.groups or name in (ALL, INTERNET) or as_network(name) is not None:
                 continue
             if name == NON_GUESTS and name not in current:
-                self._warn_of_namesake(line)
+                self._warn_of_keyword(line)
             elif name.startswith("mesh:"):
                 self._look_up_mesh(name, line, meshes, current.get(name, ()))
+            elif current.get(name) and name not in rebind and not name.startswith(PREFIXES):
+                self._keep_host(name, line, current[name])
             elif name in self._known_services:
                 self._look_up_service(name, line, current.get(name, ()))
+            elif name in former_services and name not in rebind:
+                self._keep_service(name, line)
             elif not name.startswith(PREFIXES):
                 self._look_up_host(name, line, current.get(name, ()))
 
-    def _warn_of_namesake(self, line: int) -> None:
+    def _warn_of_keyword(self, line: int) -> None:
         if NON_GUESTS in self._resolver.names():
             message = f"{NON_GUESTS}: is also the name of a machine; in these rules it means everybody but the guests"
             self.warnings.append((line, message))
@@ -82,19 +96,49 @@ class NameLookup:
         else:
             found = [mesh for mesh, its_name in meshes.items() if wanted == its_name]
         prefixes = [str(overlay_prefix(mesh)) for mesh in found]
+        is_another_mesh = bool(prefixes and current_ids) and set(prefixes) != set(current_ids)
+        if is_another_mesh and name not in self._rebind:
+            prefixes = []
+            self._warn_of_namesake(name, line, "stays the mesh that the current rules mean", "the other one")
+        elif is_another_mesh:
+            self.rebound.append(name)
         self.ids[name] = tuple(prefixes or current_ids)
         if not self.ids[name]:
             expected = "one that `smeg-cli list-meshes` shows, or a bridged mesh's prefix from `smeg-cli routes`"
             self.mistakes.append((line, f"{name}: this node is in no such mesh; expected {expected}"))
 
-    def _look_up_service(self, name: str, line: int, current_ids: Sequence[str]) -> None:
-        """A new service does not take over the rules that were signed for a machine of the same name."""
-        if any(host.id in current_ids for host in self._hosts):
-            message = f"{name}: stays a machine, as in the current rules; the service is site:{name}"
-            self.warnings.append((line, message))
-            self._look_up_host(name, line, current_ids)
-            return
+    def _keep_host(self, name: str, line: int, ids: Sequence[str]) -> None:
+        self.ids[name] = tuple(ids)
+        holder = self._hosts_by_id.get(ids[0])
+        meanings = self._hosts_called(name)
+        if holder is None:
+            fate = "its machine is gone, so it matches nobody"
+        elif holder not in meanings:
+            fate = f"is now called {holder.name}; these rules still mean that machine"
+        else:
+            fate = ""
 
+        if name in self._known_services:
+            self._warn_of_namesake(name, line, fate or "stays a machine, as in the current rules", "the service")
+        elif fate and meanings:
+            self._warn_of_namesake(name, line, fate, f"the new {name}")
+        elif fate:
+            self.warnings.append((line, f"{name}: {fate}"))
+        elif holder is not None and len(meanings) > 1:
+            candidates = " or ".join(map(_unique_name, meanings))
+            message = f"{name}: could be {candidates}; it stays {_unique_name(holder)}, as in the current rules"
+            self.warnings.append((line, message))
+
+    def _keep_service(self, name: str, line: int) -> None:
+        self.services.add(name)
+        if self._hosts_called(name):
+            self._warn_of_namesake(name, line, "its service is gone, so it matches nothing", "the machine")
+
+    def _warn_of_namesake(self, name: str, line: int, fate: str, namesake: str) -> None:
+        self.rebindable.append(name)
+        self.warnings.append((line, f"{name}: {fate}; to mean {namesake}, add --rebind {name}"))
+
+    def _look_up_service(self, name: str, line: int, current_ids: Sequence[str]) -> None:
         self.services.add(name)
         if current_ids:
             self.rebound.append(name)
@@ -102,26 +146,20 @@ class NameLookup:
             self.warnings.append((line, f"{name}: is also the name of a machine; in these rules it means the service"))
 
     def _look_up_host(self, name: str, line: int, current_ids: Sequence[str]) -> None:
-        found = [host for host in self._resolver.meanings(name) if host is not None]
+        found = self._hosts_called(name)
         if len(found) > 1:
-            candidates = " or ".join(map(_unique_name, found))
-            signed = [entity for entity in found if entity.id in current_ids]
-            if len(signed) == 1:
-                found = signed
-                message = f"{name}: could be {candidates}; it stays {_unique_name(signed[0])}, as in the current rules"
-                self.warnings.append((line, message))
-            else:
-                self.mistakes.append((line, f"{name}: could be {candidates}; expected one of these"))
+            expected = "one of these, or `smeg-cli forget` for an old one" if current_ids else "one of these"
+            self.mistakes.append(
+                (line, f"{name}: could be {' or '.join(map(_unique_name, found))}; expected {expected}")
+            )
         elif not found:
-            found = [host for host in self._hosts if host.id in current_ids]
-            if found:
-                message = f"{name}: is now called {found[0].name}; these rules still mean that machine"
-                self.warnings.append((line, message))
-            else:
-                self.mistakes.append((line, self._unknown_name_error(name)))
+            self.mistakes.append((line, self._unknown_name_error(name)))
         elif current_ids and found[0].id not in current_ids:
             self.rebound.append(name)
         self.ids[name] = tuple(entity.id for entity in found)
+
+    def _hosts_called(self, name: str) -> list[Entity]:
+        return [host for host in self._resolver.meanings(name) if host is not None]
 
     def _unknown_name_error(self, name: str) -> str:
         """The message. A typo never suggests `all`, and rarely `internet` or `non-guests`: these allow much more."""

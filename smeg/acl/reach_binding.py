@@ -71,9 +71,10 @@ def bind_reach(inventory: Inventory, owner_id: str, wanted: Sequence[Reach], mes
 
 
 def without_items(items: frozenset[ReachItem], unwanted: Mapping[str, Reach], hosts: Sequence[Entity]) -> BoundReach:
-    """Remove the items that `unwanted` covers, which is keyed by the text as typed. A machine has the name under which
-    it was granted, and its present one among `hosts`. Raises `LocalError` for only some ports of an item."""
+    """Remove the items that `unwanted` covers, which is keyed by the text as typed. A machine has its present name
+    among `hosts`, or else that at the grant. Raises `LocalError` for only some ports of an item."""
     resolver = host_name_resolver(hosts)
+    present = {host.id for host in hosts}
     removed: set[ReachItem] = set()
     split: dict[ReachItem, str] = {}
     warnings = []
@@ -82,7 +83,9 @@ def without_items(items: frozenset[ReachItem], unwanted: Mapping[str, Reach], ho
         names = {reach.destination}
         if reach.destination in service_names(hosts):
             names.add(f"site:{reach.destination}")
-        same = [each for each in items if names & {each.destination, each.name} or ids & set(each.ids)]
+        labelled = [each for each in items if names & {each.destination, each.name}]
+        same = [each for each in items if ids & set(each.ids)]
+        same += [each for each in labelled if not same or present.isdisjoint(each.ids)]
         covered = {each for each in same if not without(services_of(each), reach.services)}
         split |= {each: text for each in same if intersection(services_of(each), reach.services)}
         removed |= covered
@@ -136,11 +139,12 @@ def _check_as_rule(inventory: Inventory, names: Collection[str], in_force: Signe
     if not names:
         return CheckedRules(NO_RULES, [])
     text = orjson.dumps({"allow": [{"to": list(names)}]}).decode()  # JSON is YAML.
-    # A person stays whom the rules mean, but a machine is the one that has the name now.
-    current = SignedRules(None, {name: (id_,) for name, id_ in owner_ids(in_force.names).items()})
+    # A person stays whom the rules mean, until she is evicted. Any other name means its present holder.
+    ended = inventory.facts.settings.ended_owners
+    current = SignedRules(None, {name: (id_,) for name, id_ in owner_ids(in_force.names).items() if id_ not in ended})
     entities = with_absent_hosts(known_entities(inventory.facts), inventory, text, current)
     former = map(node_id, (*inventory.nodes, *inventory.members.departed))
-    return check(text, entities, {}, current, former)
+    return check(text, entities, {}, current, former, rebind=set(names) - current.names.keys(), ended=ended)
 
 
 def _bound_like_rule(name: str, signed: SignedRules) -> ReachItem:

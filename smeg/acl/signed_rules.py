@@ -3,7 +3,7 @@
 An *entity* is a member, a device or a network, and a *site* the location of a shared subnet (`entities.py`). A network
 is `Kind.OUTSIDE` if rules name it but no member shares it, and a *part* if it lies within a shared subnet.
 
-`check` binds names to ids once, on the signing node, so a member gains nothing by taking another's name later. `pack`
+`check` binds a name to an id when the rules first use it, so a member gains nothing by taking that name later. `pack`
 encodes the value of the signed setting, and `rules_of` decodes it on every member.
 
 A member ignores each rule that it does not understand. That fails closed, because rules only allow.
@@ -33,7 +33,7 @@ from smeg.config.foreign_files import detect_foreign_file
 from smeg.config.yaml_diagnostics import LINE_BREAK
 from smeg.documents.signed_settings import MAX_VALUE_BYTES, Setting
 from smeg.errors import LocalError
-from smeg.model.settings.owners import NAMED, is_reserved
+from smeg.model.settings.owners import NAMED, is_reserved, name_in
 from smeg.model.settings.rules_value import MAX_UNPACKED, end_of_trial
 from smeg.util.dns_labels import label_or_text, readable
 from smeg.util.public_addresses import has_public
@@ -74,10 +74,10 @@ class SignedRules(Struct, frozen=True, dict=True):
         return self.text and with_user_names(self.text, self.names)
 
     def with_bindings(self, bindings: Mapping[str, str]) -> SignedRules:
-        """The same rules, with ids for further names. A name that is bound already keeps its ids."""
+        """The same rules, with other ids for these names."""
         if not bindings:
             return self
-        return replace(self, names={**{name: (each,) for name, each in bindings.items()}, **self.names})
+        return replace(self, names={**self.names, **{name: (each,) for name, each in bindings.items()}})
 
     def numbered(self, version: int) -> SignedRules:
         """The same rules, with the version in a comment, by which `rules apply` detects a lost update. An existing
@@ -177,27 +177,18 @@ class CheckedRules(Struct, frozen=True):
     mistakes: Diagnostics
     warnings: Diagnostics = field(default_factory=list)
     rebound: tuple[str, ...] = ()
-    """Names that now resolve to other nodes than in the current rules."""
+    """The names that were given to another holder than in the current rules."""
+    rebindable: tuple[str, ...] = ()
+    """The names that stay with their holder, although another has them now."""
 
 
-def check_proposal(
-    text: str,
-    entities: Sequence[Entity],
-    meshes: Mapping[str, str],
-    current: SignedRules,
-    former: Iterable[str] = (),
-    access_under: AccessUnder = SignedRules.access,
-) -> CheckedRules:
-    """Run `check` on a user's text, and enforce the size limits. Raises `LocalError`."""
-    _check_length(text)
-    checked = check(text, entities, meshes, current, former, access_under)
-    _check_length(checked.signed.text or "")  # The tags of owners are longer than their names.
-    if not checked.mistakes:
-        pack(checked.signed, longest=MAX_VALUE_BYTES - _HEADROOM)  # Raises if the value is too long.
-    return checked
+def check_size(signed: SignedRules) -> None:
+    """Raises `LocalError` if the rules do not fit into a setting."""
+    check_length(signed.text or "")  # The tags of owners are longer than their names.
+    pack(signed, longest=MAX_VALUE_BYTES - _HEADROOM)
 
 
-def _check_length(text: str) -> None:
+def check_length(text: str) -> None:
     longest = MAX_TEXT - _HEADROOM
     if len(text) > longest:
         raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {longest} are read")
@@ -210,20 +201,24 @@ def check(
     current: SignedRules = NO_RULES,
     former: Iterable[str] = (),
     access_under: AccessUnder = SignedRules.access,
+    *,
+    rebind: Collection[str] = (),
+    ended: Collection[str] = (),
 ) -> CheckedRules:
     """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names. `former` are ids of
-    nodes that may no longer be among the entities. `access_under` resolves the rules for the file's tests."""
+    nodes that may no longer be among the entities. `access_under` resolves the rules for the file's tests. Names keep
+    their holders in `current`, except those in `rebind`. `ended` are the ids of evicted people."""
     if misleading := list(misleading_characters(text)):
         return CheckedRules(SignedRules(text), misleading)
     parsed = read(text)
     if parsed.mistakes and detect_foreign_file(text):  # It is no rules file at all.
         return CheckedRules(SignedRules(text), parsed.mistakes)
 
-    users = UserLookup(parsed.rules, entities, current.names)
+    users = UserLookup(parsed.rules, entities, current.names, rebind, ended)
     if users.ids and not parsed.mistakes:
         text = with_owner_tags(text, users.ids)
         parsed = read(text)
-    lookup = NameLookup(parsed.rules, entities, meshes, current.names, former)
+    lookup = NameLookup(parsed.rules, entities, meshes, current.names, former, rebind, current.used_names)
     escaped: Diagnostics = []
     if lookup.services and not parsed.mistakes:
         text = as_sites(text, lookup.services)
@@ -241,12 +236,15 @@ def check(
     mistakes = [(each.line, each.message) for each in findings if each.fails]
     mistakes += _networks_with_members(access, parsed.rules) + misplaced_users(access, parsed.rules)
     mistakes += exit_mistakes(access, parsed.rules)
-    warnings = [*parsed.warnings, *lookup.warnings, *_warnings(access, parsed.rules)]
+    explained = {f"tag:{users.ids[name][0]}" for name in users.rebindable}
+    explained |= {f"site:{name}" for name in lookup.rebindable}
+    warnings = [*parsed.warnings, *lookup.warnings, *_warnings(access, parsed.rules, explained)]
     warnings += [(each.line, each.message) for each in findings if not each.fails]
 
     mistakes = [(line, with_user_names(message, users.ids)) for line, message in sorted(mistakes)]
     warnings = [(line, with_user_names(message, users.ids)) for line, message in sorted(warnings)]
-    return CheckedRules(signed, mistakes, sorted([*warnings, *users.warnings]), (*lookup.rebound, *users.rebound))
+    rebound, rebindable = (*lookup.rebound, *users.rebound), (*lookup.rebindable, *users.rebindable)
+    return CheckedRules(signed, mistakes, sorted([*warnings, *users.warnings]), rebound, rebindable)
 
 
 def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
@@ -268,10 +266,10 @@ def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
     return mistakes
 
 
-def _warnings(access: Access, rules: Rules) -> Diagnostics:
-    """Warnings for names without effect."""
-    checks = _sources_that_cannot_connect, _unknown_labels, _unshared_subnets, _tags_in_other_spellings
-    return [found for check in checks for found in check(access, rules)]
+def _warnings(access: Access, rules: Rules, explained: Collection[str]) -> Diagnostics:
+    """Warnings for names without effect. The labels in `explained` have one already."""
+    checks = _sources_that_cannot_connect, _unshared_subnets, _tags_in_other_spellings
+    return [*_unknown_labels(access, rules, explained), *(found for check in checks for found in check(access, rules))]
 
 
 def _sources_that_cannot_connect(access: Access, rules: Rules) -> Iterator[tuple[int, str]]:
@@ -286,12 +284,12 @@ def _sources_that_cannot_connect(access: Access, rules: Rules) -> Iterator[tuple
                 yield rule.line, f"{name}: {reason}"
 
 
-def _unknown_labels(access: Access, rules: Rules) -> Iterator[tuple[int, str]]:
+def _unknown_labels(access: Access, rules: Rules, explained: Collection[str]) -> Iterator[tuple[int, str]]:
     """Finds the tags and sites that nobody has."""
     known = {f"tag:{tag}" for tag in access.tags}
     known |= {f"site:{entity.site}" for entity in access.entities if entity.site}
     labels = (name for name in rules.lines if name.startswith(("tag:", "site:")) and name != SAME_OWNER)
-    for number, name in enumerate(each for each in labels if each not in known):
+    for number, name in enumerate(each for each in labels if each not in known and each not in explained):
         similar = _similar_names(name, known) if number < MAX_GUESSES else []
         suggestion = f"; did you mean {similar[0]}?" if similar else ""
         yield rules.lines[name], f"{name}: nobody has it now{suggestion}"
@@ -314,8 +312,8 @@ def _similar_names(name: str, known: Collection[str]) -> list[str]:
     """The closest of the `known` tags and sites, if any, as an admin would write it."""
     if name.startswith(_OWNER_TAG):
         # The long common prefix would make all owners look alike.
-        people = sorted(each.removeprefix(_OWNER_TAG) for each in known if each.startswith(_OWNER_TAG))
-        return [f"user:{each}" for each in get_close_matches(name.removeprefix(_OWNER_TAG), people, n=1)]
+        people = sorted(name_in(each.removeprefix("tag:")) for each in known if each.startswith(_OWNER_TAG))
+        return [f"user:{each}" for each in get_close_matches(name_in(name.removeprefix("tag:")), people, n=1)]
     ordinary = sorted(each for each in known if not is_reserved(each.removeprefix("tag:")))
     return get_close_matches(name, ordinary, n=1)
 

@@ -6,7 +6,7 @@ binding, by which the text is translated back.
 
 import re
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from smeg.acl.access import SAME_OWNER, Access, Names
 from smeg.acl.entities import Entity
@@ -21,31 +21,55 @@ _WORD = re.compile(r"(?<![\w-])(user:|tag:)([\w-]+)", re.IGNORECASE)
 
 
 class UserLookup:
-    """Binds each `user:NAME` in new rules to an owner's id. `current` has the bindings of the rules in force."""
+    """Binds each `user:NAME` in new rules to an owner's id. A name keeps its id in `current`, the bindings of the rules
+    in force, unless it is in `rebind`. `ended` are the ids of evicted people."""
 
-    def __init__(self, rules: Rules, entities: Sequence[Entity], current: Names) -> None:
+    def __init__(
+        self, rules: Rules, entities: Sequence[Entity], current: Names, rebind: Collection[str], ended: Collection[str]
+    ) -> None:
         self.ids: dict[str, tuple[str, ...]] = {}
         self.mistakes: Diagnostics = []
+        self.warnings: Diagnostics = []
         self.rebound: list[str] = []
         """The names that now stand for another id than in the rules in force."""
-        self.warnings: Diagnostics = []
+        self.rebindable: list[str] = []
+        """The names whose holder has no machine, while a namesake has one."""
+        self._ended = ended
 
         known = _owner_ids_by_name(entities)
         for name, line in rules.lines.items():
             if name.startswith(PREFIX):
-                self._look_up(name, line, known[name], set(current.get(name, ())))
+                self._look_up(name, line, known[name], current.get(name, ()), may_rebind=name in rebind)
 
-    def _look_up(self, name: str, line: int, known: set[str], current: set[str]) -> None:
+    def _look_up(self, name: str, line: int, known: set[str], current: Sequence[str], *, may_rebind: bool) -> None:
         """Bind one name. `known` are the ids of the owners with that name, and `current` is its binding so far."""
-        found = sorted(_best_ids(name, known, current))
+        if current and not may_rebind:
+            found = list(current)
+        else:
+            # An account from sign-on chooses its own name, so it gets none that was meant for somebody else.
+            eligible = (each for each in known if may_rebind or not each.startswith(owners.SIGNED_IN))
+            label = name.removeprefix(PREFIX)
+            found = sorted(eligible) or [owners.id_in(label) or owners.next_id(label, self._ended)]
         id_ = found[0]
-        if len(found) > 1:
-            self.mistakes.append((line, f"{name}: is several people; expected tag:{' or tag:'.join(found)}"))
-        elif current and id_ not in current:
-            self.rebound.append(name)
-        if id_.startswith(owners.SIGNED_IN) and id_ not in current:
-            self.warnings.append((line, f"{name}: now means {id_}; {owners.WHO_IS_WHO}"))
         self.ids[name] = (id_,)
+
+        if len(found) > 1:
+            choices = " or ".join(PREFIX + owners.unique_name(each) for each in found)
+            self.mistakes.append((line, f"{name}: is several people; expected {choices}"))
+        elif known and id_ not in known:
+            self.rebindable.append(name)
+            self.warnings.append((line, _namesake_warning(name, known)))
+        elif id_ not in current:
+            if current:
+                self.rebound.append(name)
+            if id_ in known and id_.startswith(owners.SIGNED_IN):
+                self.warnings.append((line, f"{name}: now means {id_}; {owners.WHO_IS_WHO}"))
+
+
+def _namesake_warning(name: str, namesakes: set[str]) -> str:
+    namesake = min(namesakes)
+    who = f"the account {namesake}, which has chosen this name" if namesake.startswith(owners.SIGNED_IN) else ""
+    return f"{name}: does not mean {who or 'the new person with this name'}; to change that, add --rebind {name}"
 
 
 def _owner_ids_by_name(entities: Sequence[Entity]) -> defaultdict[str, set[str]]:
@@ -55,16 +79,6 @@ def _owner_ids_by_name(entities: Sequence[Entity]) -> defaultdict[str, set[str]]
             known[PREFIX + owner.name].add(owner.id)
     known[_SELF] = {owners.SELF}
     return known
-
-
-def _best_ids(name: str, known: set[str], current: set[str]) -> set[str]:
-    if known & current:
-        return known & current
-    if known:
-        return known
-    if current:
-        return current
-    return {owners.NAMED + name.removeprefix(PREFIX)}
 
 
 def with_owner_tags(text: str, names: Names) -> str:

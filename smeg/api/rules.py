@@ -30,6 +30,7 @@ from smeg.commands.rules import (
     Connection,
     OpenConnection,
     ProposedRules,
+    Rebinding,
     RulesText,
 )
 from smeg.commands.values import Constraints, InMesh, MayBeOffline, NodeRef, OfflineInMesh
@@ -51,10 +52,16 @@ class CheckedForClient(CheckedRules):
     """Set if the rules would block the connection of this request. A proxy or an ssh tunnel hides that connection."""
 
 
+class RulesToCheck(RulesText, Rebinding):
+    pass
+
+
 @operation(router, Http("POST /meshes/{mesh}/rules/check"))
-def check_rules(daemon: Daemon, arguments: RulesText, request: Request) -> CheckedForClient:
+def check_rules(daemon: Daemon, arguments: RulesToCheck, request: Request) -> CheckedForClient:
     """Find errors in new rules, and the access that members would gain or lose by them. Nothing is changed."""
     check_request = CheckRulesRequest(mesh=arguments["mesh"], text=arguments["text"])
+    if rebind := arguments.get("rebind"):
+        check_request["rebind"] = rebind
     checked = daemon.ask(RULES_CHECK({**check_request, **_connection(request)}))
     return _for_client(checked, request)
 

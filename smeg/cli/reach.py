@@ -38,6 +38,7 @@ def report_reach(owner: str | None, reach: list[str]) -> None:
     report("note", f"the guest {owner} may reach {' and '.join(reach)}")
 
 
-def reach_text(reach: Iterable[str], void: Collection[str]) -> str:
+def reach_text(reach: Iterable[str], void: Collection[str], gone: Collection[str] = ()) -> str:
     """`void` are the destinations whose internet access the rules have ended."""
-    return ", ".join(f"{each} (no internet: the rules use `via`)" if each in void else each for each in reach)
+    remarks = dict.fromkeys(void, " (no internet: the rules use `via`)") | dict.fromkeys(gone, " (gone)")
+    return ", ".join(each + remarks.get(each, "") for each in reach)

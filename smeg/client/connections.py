@@ -70,12 +70,12 @@ def connections_of(ask: Ask, mesh: str, node: str = "", source: str = "", denied
     return _read_and_judge(ask, node, request)
 
 
-def breakage(ask: Ask, mesh: str, text: str, members: Sequence[NodeName]) -> Breakage:
+def breakage(ask: Ask, mesh: str, text: str, members: Sequence[NodeName], rebind: Sequence[str] = ()) -> Breakage:
     """The logged connections to these members that the rules in `text` would break."""
 
     def check(node: str) -> Connections | Problem:
         try:
-            return _read_and_judge(ask, node, {"mesh": mesh}, text)
+            return _read_and_judge(ask, node, {"mesh": mesh}, text, rebind)
         except SmegError as error:
             return error.problem
 
@@ -99,13 +99,17 @@ def breakage(ask: Ask, mesh: str, text: str, members: Sequence[NodeName]) -> Bre
     }
 
 
-def _read_and_judge(ask: Ask, node: str, request: LogRequest, proposed: str | None = None) -> Connections:
+def _read_and_judge(
+    ask: Ask, node: str, request: LogRequest, proposed: str | None = None, rebind: Sequence[str] = ()
+) -> Connections:
     rows, lossy_sources, covers = _read(ask, node, request)
     judge = JudgeRequest(mesh=request["mesh"], rows=[], incomplete=lossy_sources)
     if node:
         judge["node"] = node
     if proposed is not None:
         judge["text"] = proposed
+    if rebind:
+        judge["rebind"] = list(rebind)
 
     starts = range(0, max(len(rows), 1), _ROWS_PER_JUDGEMENT)
     parts = [ask(JUDGE_CONNECTIONS({**judge, "rows": rows[at : at + _ROWS_PER_JUDGEMENT]})) for at in starts]

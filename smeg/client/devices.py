@@ -164,7 +164,7 @@ def new_device(
         peer = choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
     with peer.parsing():
         plan = _plan(peer, options, renew, move)
-        tags = device_tags(ask, options, plan.device.get("wireguard"), move["tags"] if move else ())
+        tags = device_tags(ask, options, checked, plan.device.get("wireguard"), move["tags"] if move else ())
         routes = guest_routes(ask, mesh, checked, tags)
         plan = replace(plan, is_guest=routes is not None or GUEST in later_tags)
         plan, unrouted = _with_reach(plan, routes)

@@ -43,7 +43,9 @@ def _check_keeps_tunnels(ask: Ask, mesh: str) -> None:
         raise LocalError("rules-not-enforced", message, "see `smeg-cli rules status`")
 
 
-def device_tags(ask: Ask, options: DeviceOptions, old_key: str | None, old_tags: Iterable[str] = ()) -> set[str]:
+def device_tags(
+    ask: Ask, options: DeviceOptions, checked: CheckedNewcomer, old_key: str | None, old_tags: Iterable[str] = ()
+) -> set[str]:
     """The tags of a device once `options` apply, with its owner's id. A renewal has `old_key`, a move `old_tags`."""
     tags = {*options.get("tags", ()), *old_tags}
     if old_key:
@@ -51,7 +53,7 @@ def device_tags(ask: Ask, options: DeviceOptions, old_key: str | None, old_tags:
         tags.update(tag for row in rows if row["wireguard"] == old_key for tag in row["tags"])
     if new_owner := options.get("owner"):
         tags -= {owner.id for owner in owners_of(tags)}
-        tags.add(owner_tag(new_owner))
+        tags.add(checked.get("owner_id") or owner_tag(new_owner))
     return tags
 
 

@@ -9,6 +9,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.invitations import CANCEL_TOKEN
 from smeg.commands.members import EVICT, Evicted
 from smeg.commands.owners import (
+    END_OWNER,
     END_REACH,
     OWNED_MACHINES,
     OwnedMachine,
@@ -20,7 +21,7 @@ from smeg.commands.owners import (
 from smeg.commands.rules import RULES_BRIEF
 from smeg.commands.values import Changed, Delivered, ProblemRow, joint_delivery, problem_row
 from smeg.errors import LocalError, Problem, suppress_codes
-from smeg.model.settings.owners import GUEST, SIGNED_IN, WHO_IS_WHO, Owner, is_called
+from smeg.model.settings.owners import GUEST, NAMED, SIGNED_IN, WHO_IS_WHO, Owner, is_called, unique_name
 from smeg.util.dns_labels import label_or_text
 from smeg.util.replacing import replace
 
@@ -90,7 +91,9 @@ def _only_owner(name: str, examples: Mapping[str, str]) -> str:
     if not examples:
         raise LocalError("unknown-owner", f"no machine or token belongs to {name[:60]!r}", "see `smeg-cli owners`")
     if len(examples) > 1:
-        hint = "give " + " or ".join(f"{id_} (the owner of {example})" for id_, example in examples.items())
+        hint = "give " + " or ".join(
+            f"{unique_name(id_)} (the owner of {example})" for id_, example in examples.items()
+        )
         if any(id_.startswith(SIGNED_IN) for id_ in examples):
             hint += f"; {WHO_IS_WHO}"
         raise LocalError("ambiguous-owner", f"several people are called {name}", hint)
@@ -104,15 +107,18 @@ def rules_naming(ask: Ask, mesh: str, access: OwnerAccess) -> list[NamingLine]:
 
     held: list[OwnedMachine | OwnedToken | OwnedRole | OwnedReach] = [*access.machines, *access.tokens]
     held += [*access.admin_roles, *filter(None, [access.reach])]
-    names = {f"tag:{access.id}", *(f"user:{each['owner']}" for each in held)}
-    text = ask(RULES_BRIEF({"mesh": mesh}))["text"]
+    rules = ask(RULES_BRIEF({"mesh": mesh}))
+    bound = rules.get("owner_ids", {})
+    names = {f"tag:{access.id}", *(f"user:{each['owner']}" for each in held), *bound}
+    names = {name for name in names if bound.get(name, access.id) == access.id}
+    text = rules["text"]
     found = mentions(text, names) if text else []
     return [{"line": each.line, "text": each.text, "advice": each.advice} for each in found]
 
 
 def remaining_rules(lines: Iterable[NamingLine]) -> Iterator[Problem]:
     for each in lines:
-        message = f"line {each['line']} of the rules stays, also for a later owner of that name: {each['text']}"
+        message = f"line {each['line']} of the rules stays, but not for a later owner of that name: {each['text']}"
         yield Problem("rule-remains", message, f"{each['advice']}, with `smeg-cli rules edit`")
 
 
@@ -121,6 +127,14 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
     failures = []
     replies: list[Delivered] = []
     ended_reach = []
+    # This comes first, because nothing would show an interrupted run that it is missing.
+    if access.id.startswith(NAMED):
+        try:
+            with suppress_codes("unknown-command"):  # The daemon still runs 2.0.0.
+                ask(END_OWNER({"mesh": mesh, "owner": access.id}))
+        except LocalError as error:
+            failures.append(failure_row("the name", error))
+
     held: list[OwnedMachine | OwnedToken] = [*access.machines, *access.tokens]
     if access.reach is not None or any(GUEST in each["tags"] for each in held):
         try:

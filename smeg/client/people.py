@@ -20,14 +20,14 @@ from smeg.commands.owners import (
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem
 from smeg.model.membership.access_state import State
-from smeg.model.settings.owners import GUEST, SIGNED_IN, ordinary_tags, without_owner
+from smeg.model.settings.owners import GUEST, SIGNED_IN, ordinary_tags, unique_name, without_owner
 
 
 class PersonRow(TypedDict):
     id: str
     name: str
     title: str
-    """The name, with the id if several people have that name."""
+    """The name. If several people have it, a unique form follows, which commands take."""
     signs_in: bool
     """Whether a sign-on service has admitted this person."""
     machines: list[OwnedMachine]
@@ -44,6 +44,8 @@ class PersonRow(TypedDict):
     """The machines that were admins while this person owned them, and still are."""
     reach: list[str]
     """The destinations to which her guest machines may connect, besides those that rules give them."""
+    gone_reach: list[str]
+    """The destinations in `reach` whose machine or person is gone."""
     void_reach: list[str]
     """The destinations in `reach` that do not give the internet although they name it, as the rules use `via`."""
 
@@ -71,6 +73,7 @@ def list_people(ask: Ask, mesh: str) -> People:
     tokens: defaultdict[str, list[OwnedToken]] = defaultdict(list)
     roles: defaultdict[str, list[OwnedRole]] = defaultdict(list)
     reaches = {each["owner_id"]: each["reach"] for each in listed["reaches"]}
+    gone = {each["owner_id"]: each.get("gone", []) for each in listed["reaches"]}
     names = {each["owner_id"]: each["owner"] for each in listed["reaches"]}
     for role in listed["admin_roles"]:
         roles[role["owner_id"]].append(role)
@@ -93,7 +96,7 @@ def list_people(ask: Ask, mesh: str) -> People:
         return {
             "id": id_,
             "name": name,
-            "title": name if people_per_name[name] == 1 else f"{name} ({id_})",
+            "title": name if people_per_name[name] == 1 else f"{name} ({unique_name(id_)})",
             "signs_in": id_.startswith(SIGNED_IN),
             "machines": machines[id_],
             "tokens": tokens[id_],
@@ -102,6 +105,7 @@ def list_people(ask: Ask, mesh: str) -> People:
             "next_expiry": min((ends for ends in expiries if ends and ends > now), default=None),
             "admin_roles": roles[id_],
             "reach": reaches.get(id_, []),
+            "gone_reach": gone.get(id_, []),
             "void_reach": [each for each in reaches.get(id_, []) if each in listed["void_reach"]],
         }
 

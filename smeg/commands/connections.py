@@ -6,6 +6,7 @@ None is for viewers: the log says who uses which service.
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command
+from smeg.commands.rules import Rebinding
 from smeg.commands.values import Constraints, InMesh, NodeRef
 
 PAGE_ROWS = 250
@@ -73,7 +74,7 @@ class ConnectionRow(_Ends):
     """Seconds since the last packet."""
 
 
-class JudgeRequest(InMesh):
+class JudgeRequest(Rebinding, InMesh):
     node: NotRequired[NodeRef]
     """The member that has logged the rows. Default: this node."""
     rows: list[LoggedRow]

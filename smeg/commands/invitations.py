@@ -47,6 +47,7 @@ class CheckNewcomerRequest(NewcomerOptions):
 class CheckedNewcomer(TypedDict):
     is_guest: bool
     """Whether the request has an owner, and makes a guest."""
+    owner_id: NotRequired[str]
     destinations: list[str]
     """For a guest: the destinations in the reach that she will have, and their ids."""
     subnets: list[str]

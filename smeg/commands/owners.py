@@ -61,7 +61,10 @@ class OwnedReach(TypedDict):
     owner: str
     owner_id: str
     reach: list[str]
-    """All destinations to which this person's guest machines may connect, besides those that rules give them."""
+    """All destinations to which this person's guest machines may connect, besides those that rules give them.
+    A machine has its present name."""
+    gone: NotRequired[list[str]]
+    """Those of them whose machine or person is gone."""
 
 
 class OwnedMachines(TypedDict):
@@ -129,4 +132,8 @@ END_REACH = Command(
     "end-reach", OfOwner, ChangedReach, "Remove all of a guest's reach, also what is added concurrently.",
     actor="mesh", effect="update", requires=("documents",),
     timeout_seconds=CHANGE_TIMEOUT_SECONDS,
+)  # fmt: skip
+END_OWNER = Command(
+    "end-owner", OfOwner, Changed, "Retire a person's id, so that the next owner of that name is another person.",
+    actor="mesh", effect="update", requires=("documents",),
 )  # fmt: skip

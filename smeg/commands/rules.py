@@ -50,6 +50,19 @@ class LostRules(TypedDict):
     """The lost rules in YAML, or null if the lost change was a removal of all rules."""
 
 
+class StaleBinding(TypedDict):
+    use: str
+    """What is bound: `rules`, `reach`, `record` or `service`."""
+    subject: str
+    """The name in the rules, the id of the reach's owner, or the name of the DNS record or service."""
+    state: str
+    """Its holder is `gone`, was `renamed`, or is a person without a machine (`unused`)."""
+    can_rebind: bool
+    """Whether another has this name of the rules now, to whom `rebind` would give it."""
+    message: str
+    hint: str
+
+
 class RulesInForce(TypedDict):
     mesh: MeshName
     version: int
@@ -71,7 +84,11 @@ class RulesInForce(TypedDict):
     unproven: list[str]
     """Warnings about sources that the rules allow, although their packets can be forged."""
     gone: list[str]
-    """Names in the rules whose nodes have left the mesh."""
+    """Names in the rules whose machine or person is gone."""
+    stale: NotRequired[list[StaleBinding]]
+    """Each rule, reach, DNS record and service that is bound to somebody who is gone, or has another name."""
+    rebinding_admins: NotRequired[list[str]]
+    """The admins with 2.0.0, whose `rules apply` gives each name to its present holder."""
     lost_by: list[str]
     """The admins who signed the rules in `lost`."""
     lost: list[LostRules]
@@ -100,6 +117,7 @@ class RulesBrief(TypedDict):
     version: int
     text: str | None
     without_nftables: list[EnforcingMember]
+    owner_ids: NotRequired[dict[str, str]]
 
 
 RULES_BRIEF = Command(
@@ -163,9 +181,14 @@ class OpenConnection(TypedDict):
     """The destination port of that connection."""
 
 
-class BindingOptions(TypedDict):
+class Rebinding(TypedDict):
+    rebind: NotRequired[Annotated[list[str], Constraints(high=256, example=[])]]
+    """Names in the rules, such as `nas` or `user:ada`, to give to those who have them now. Others keep their holder."""
+
+
+class BindingOptions(Rebinding):
     bindings: NotRequired[dict[str, str]]
-    """The ids for names that the current rules do not use, from the answer of `previous-rules`."""
+    """The ids for names, from the answer of `previous-rules`."""
 
 
 class CheckRulesRequest(RulesText, OpenConnection, BindingOptions):
@@ -188,7 +211,9 @@ class CheckedRules(TypedDict):
     """Warnings about names in the rules that match nobody at the moment."""
     blocks_everything: bool
     moved: list[str]
-    """Names that stand for other machines than in the present rules."""
+    """The names that `rebind` gives to another machine or person than in the present rules."""
+    rebindable: NotRequired[list[str]]
+    """The names that stay with their holder, although another has them now."""
     changes: list[RulesChange]
     affected: list[NodeName]
     """The members that protect a destination to which somebody loses access."""
@@ -223,7 +248,7 @@ RULES_PREVIEW = Command(
 )  # fmt: skip
 
 
-class ProposedRules(RulesText):
+class ProposedRules(RulesText, Rebinding):
     version: NotRequired[Annotated[int, Constraints(low=0, high=MAX_RULES_VERSION, example=1)] | None]
     """The version on which the new rules are based. Default: the version in the text's comment `# version:`."""
     strict: NotRequired[bool]
@@ -287,7 +312,7 @@ class PreviousRules(TypedDict):
     replaces: int
     """The version of the current rules."""
     bindings: NotRequired[dict[str, str]]
-    """The ids that names in `text` stood for, if no machine has these names now."""
+    """The ids that names in `text` stood for."""
 
 
 PREVIOUS_RULES = Command(

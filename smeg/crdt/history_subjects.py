@@ -12,7 +12,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import PREFIX_BYTES
 from smeg.model.devices import device_list
 from smeg.model.membership.annex_table import annexes_with_label
-from smeg.model.settings.owners import Owner, ordinary_tags, owner_of
+from smeg.model.settings.owners import NAMED, Owner, ordinary_tags, owner_of, unique_name
 from smeg.problems.clock_check import utc_text
 
 _ONE_COMMAND_SECONDS = 5
@@ -49,12 +49,12 @@ class Subjects:
         return {"subject": self._subject(entry, title), "owner": title, "summary": self._summary(entry, title)}
 
     def _title(self, owner: Owner | None) -> str:
-        """An owner's name, followed by the id unless the name is unique."""
+        """An owner's name, in a unique form if she has a namesake."""
         if owner is None:
             return ""
         if self._namesakes[owner.name] == 1:
             return owner.name
-        return f"{owner.name} {owner.id}"
+        return unique_name(owner.id) if owner.id.startswith(NAMED) else f"{owner.name} {owner.id}"
 
     def _summary(self, entry: HistoryEntry, owner: str) -> str:
         if entry.tags is not None:

@@ -141,6 +141,12 @@ class Machine(Member):
         self.start()
         self.world.run(20)
 
+    def rename(self, name):
+        self.kill()
+        self.configured_name = name
+        self.start()
+        self.world.run(10)
+
     def reset(self, name):
         """Start without meshes, but with the same keys."""
         self.kill()

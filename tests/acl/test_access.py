@@ -120,11 +120,19 @@ def test_a_member_that_takes_another_name_gains_nothing():
     assert not access.bitmap("ada")
 
 
-def test_a_new_holder_of_a_name_in_the_present_rules_is_reported_before_it_gets_rights():
+def test_a_new_holder_of_a_name_in_the_present_rules_gets_them_only_on_request():
     present = signed([{"from": ["ada"], "to": ["web"]}])
     other = Entity(Kind.MEMBER, "other-id", "ada", (ip_network("fd53::9"),), frozenset([key("other")]))
-    assert check("allow: [{from: ada}]", (*ENTITIES[1:], other), {}, present).rebound == ("ada",)
-    assert check("allow: [{from: bo}]", ENTITIES, {}, present).rebound == ()
+    proposal = "allow: [{from: ada}]", (*ENTITIES[1:], other), {}, present
+    assert (check(*proposal).signed.names["ada"], check(*proposal).rebindable) == (present.names["ada"], ("ada",))
+    assert check(*proposal, rebind=["ada"]).signed.names["ada"] == ("other-id",)
+
+
+def test_the_name_of_another_mesh_stays_with_that_mesh():
+    text, first, second = "allow: [{from: mesh:lab}]", "a" * 26, "b" * 26
+    present = check(text, ENTITIES, {first: "lab"}).signed
+    assert check(text, ENTITIES, {second: "lab"}, present).signed == present
+    assert check(text, ENTITIES, {second: "lab"}, present, rebind=["mesh:lab"]).rebound == ("mesh:lab",)
 
 
 @pytest.mark.parametrize(

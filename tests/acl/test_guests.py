@@ -11,7 +11,6 @@ from smeg.acl.access import indexes
 from smeg.acl.effective_rules import EffectiveRules
 from smeg.acl.entities import Kind
 from smeg.acl.member_classes import MemberClasses
-from smeg.acl.rebinding import stale_names
 from smeg.acl.services import Service
 from smeg.acl.signed_rules import NO_RULES, check, pack, unpack
 from smeg.acl.targets import targets
@@ -41,7 +40,7 @@ def as_guest(entity):
 
 def test_the_name_follows_the_tags_and_leaves_out_what_a_guest_serves():
     rules = signed(STAFF_ONLY)
-    assert (rules.names, stale_names(rules, WITH_GUEST)) == ({}, [])
+    assert rules.names == {}
     assert matched(rules, WITH_GUEST) == {"ada", "bo", "cy", "web", "phone", SHARED.name}
     assert matched(rules, (ADA, WEB, as_guest(PHONE), SHARED, EXIT)) == {"ada", "web", SHARED.name}
     assert matched(rules, (ADA, member("new", 7), as_guest(WEB), PHONE, SHARED, EXIT)) == {"ada", "new"}
@@ -104,12 +103,13 @@ def test_a_filter_admits_each_of_many_unnamed_members_but_no_address_that_it_doe
     assert not own.allows(ip_network("fd53::ffff"), SSH)
 
 
-def test_a_renamed_machine_keeps_its_name_in_the_rules_until_another_takes_it():
+def test_a_renamed_machine_keeps_its_name_in_the_rules():
     text = "allow: [{from: ada, to: bo}]"
     current = signed(text)
     renamed = (ADA, replace(BO, name="storage"), EXIT)
     checked = check(text, renamed, {}, current)
     assert (checked.signed.names, checked.mistakes) == (current.names, [])
     assert checked.warnings == [(1, "bo: is now called storage; these rules still mean that machine")]
-    assert check(text, (*renamed, replace(CY, name="bo")), {}, current).rebound == ("bo",)
-    assert "is no member" in check(text, (ADA, EXIT), {}, current).mistakes[0][1]
+    assert check(text, (*renamed, replace(CY, name="bo")), {}, current).signed == current
+    assert check(text, (ADA, EXIT), {}, current).warnings == [(1, "bo: its machine is gone, so it matches nobody")]
+    assert "is no member" in check(text, (ADA, EXIT), {}).mistakes[0][1]

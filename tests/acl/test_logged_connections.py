@@ -10,7 +10,7 @@ from actors.control.reports.access.logged_connections import LogJudge
 from actors.control.reports.queries import QUERIES, Query
 from scenarios.simulated.simulation import World
 from smeg.acl.entities import Entity, Kind, known_entities
-from smeg.acl.signed_rules import NO_RULES, check_proposal
+from smeg.acl.signed_rules import NO_RULES, check
 from smeg.client.connections import breakage, connections_of
 from smeg.commands.catalogue import find
 from smeg.commands.checking import validate_arguments
@@ -168,7 +168,7 @@ def test_subnets_and_the_internet_break_too(remaining: str, broken: list[tuple[s
         LoggedRow(source="10.20.0.2", destination="", protocol="", port=0, outcome="passed", age=1),
         LoggedRow(source="10.20.0.2", destination="192.168.1.5", protocol="tcp", port=631, outcome="passed", age=1),
     ]
-    proposal = check_proposal(f"allow: [{remaining}]", entities, {}, NO_RULES)
+    proposal = check(f"allow: [{remaining}]", entities, {}, NO_RULES)
     assert not proposal.mistakes
     current, proposed = (LogJudge(rules.access(entities), router) for rules in (NO_RULES, proposal.signed))
     assert [(row["to"], row["result"]) for row in current.broken_by(proposed, rows)] == broken

@@ -9,7 +9,7 @@ import pytest
 from smeg.acl.access import indexes
 from smeg.acl.parser import MAX_TEXT, read
 from smeg.acl.services import EVERYTHING, Service, format_services, read_service, union, without
-from smeg.acl.signed_rules import SignedRules, check, check_proposal, pack
+from smeg.acl.signed_rules import SignedRules, check, check_size, pack
 from smeg.errors import LocalError
 from tests.acl.entities import BO, ENTITIES
 
@@ -168,9 +168,10 @@ def test_the_longest_text_that_the_check_accepts_can_be_signed_and_read(letters:
 
     def fits(length: int) -> bool:
         try:
-            return not check_proposal(text(length), ENTITIES, {}, SignedRules(None)).mistakes
+            check_size(check(text(length), ENTITIES, {}).signed)
         except LocalError:
             return False
+        return True
 
     longest = bisect_left(range(MAX_TEXT), True, key=lambda length: not fits(length)) - 1
     signed = SignedRules(text(longest), {"ada": ("ada-id",)}, 2**32).numbered(10**15 - 1)

@@ -83,7 +83,15 @@ def test_a_member_gains_nothing_by_taking_the_name_of_a_service():
     assert checked.warnings
 
 
-def test_a_new_service_takes_over_the_rules_of_a_machine_only_if_that_is_gone_and_then_not_silently():
+def test_a_new_service_takes_over_the_rules_of_a_machine_only_on_request():
     current = check("allow: [{to: wiki}]", (NAMESAKE,), {}).signed
     assert check(current.text, (WIKI, replace(NAMESAKE, name="web")), {}, current).signed == current
-    assert check(current.text, (WIKI,), {}, current).rebound == ("wiki",)
+    assert check(current.text, (WIKI,), {}, current).signed == current
+    assert check(current.text, (WIKI,), {}, current, rebind=["wiki"]).rebound == ("wiki",)
+
+
+def test_a_machine_takes_over_the_rules_of_a_removed_service_only_on_request():
+    text = "allow: [{to: wiki}]"
+    current = check(text, (WIKI,), {}).signed
+    assert check(text, (NAMESAKE,), {}, current).signed == current
+    assert check(text, (NAMESAKE,), {}, current, rebind=["wiki"]).signed.names == {"wiki": (NAMESAKE.id,)}

@@ -3,7 +3,6 @@
 import pytest
 
 from smeg.acl.access import indexes
-from smeg.acl.rebinding import stale_names
 from smeg.acl.signed_rules import check, pack, unpack
 from smeg.errors import LocalError
 from smeg.model.settings.tags import apply_change, requested_tags
@@ -33,25 +32,39 @@ def allowed(signed, entities=MACHINES):
     ],
 )
 def test_users_name_their_machines_in_a_text_without_that_word(text, pairs):
-    checked = check(text, MACHINES, {})
-    assert (checked.mistakes, stale_names(checked.signed, MACHINES)) == ([], [])
+    checked = check(text, MACHINES, {}, rebind=["user:ada"])
+    assert checked.mistakes == []
     assert all("user:ada: now means sso--" in warning for _, warning in checked.warnings)
     assert "user:" not in checked.signed.text.lower()
     assert allowed(checked.signed) == set(pairs.split())
     shown = unpack(pack(checked.signed)).as_written
     assert "tag:" not in shown
-    assert check(shown, MACHINES, {}).signed == checked.signed
+    assert check(shown, MACHINES, {}, checked.signed).signed == checked.signed
 
 
 def test_taking_a_persons_name_gives_no_access():
     text, both = "allow: [{from: user:ada, to: db}]", (*MACHINES, IMPOSTOR)
-    signed = check(text, MACHINES, {}).signed
+    signed = check(text, MACHINES, {}, rebind=["user:ada"]).signed
     assert allowed(signed, both) == allowed(check(text, both, {}, signed).signed, both) == {"a1>db", "a2>db"}
-    assert "tag:sso--aaaa or tag:sso--bbbb" in check(text, both, {}).mistakes[0][1]
-    assert check(text, both[2:], {}, signed).rebound == ("user:ada",)
+    assert "user:sso--aaaa or user:sso--bbbb" in check(text, both, {}, rebind=["user:ada"]).mistakes[0][1]
+    assert check(text, both[2:], {}, signed).signed == signed
+    assert check(text, both[2:], {}, signed, rebind=["user:ada"]).rebound == ("user:ada",)
+
+
+def test_an_unused_name_waits_for_an_admins_owner_and_not_for_an_account_that_has_chosen_it():
+    text = "allow: [{from: user:ada, to: db}]"
     early = check(text, MACHINES[2:], {})
     assert "user:ada: nobody has it" in early.warnings[0][1]
-    assert not allowed(early.signed, both)
+    for again in (check(text, MACHINES, {}, early.signed), check(text, MACHINES, {})):
+        assert not allowed(again.signed)
+        assert [each.endswith("add --rebind user:ada") for _, each in again.warnings] == [True]
+    assert allowed(early.signed, (*MACHINES, member("new", 21, "user--ada"))) == {"new>db"}
+
+
+@pytest.mark.parametrize(("owner", "proposed"), [("ada.lee@example.org", "ada-lee"), ("ada@example.org", "ada")])
+def test_for_an_address_the_error_proposes_a_name(owner, proposed):
+    with pytest.raises(LocalError, match=rf"did you mean {proposed}\?"):
+        requested_tags({"owner": owner})
 
 
 @pytest.mark.parametrize("rule", ["{from: user:self}", "{from: mine}", '{from: "user: ada"}', '{to: "user:\\x61da"}'])

@@ -82,6 +82,7 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield "grant-reach", {"owner": "priya", "reach": ["two:ssh", "two:80"]}
     yield "revoke-reach", {"owner": "priya", "reach": ["two:80"]}
     yield "end-reach", {"owner": "priya"}
+    yield "end-owner", {"owner": "user--gone"}
     for end in ("rules-undo", "rules-confirm"):
         yield "rules-apply", {"text": "allow: [{from: two}]", "trial": 600, "replace": True}
         yield "rules-preview", {"change": "undo"}

@@ -81,7 +81,7 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
         "guests": _admitted_rows(evictions, node, directory.own),
         "ended_tokens": ended_tokens,
         "valid_tokens": [],
-        "warnings": stale_reference_warnings(directory, removed, context.wall()) + _lost_devices(inventory, removed),
+        "warnings": stale_reference_warnings(directory, removed) + _lost_devices(inventory, removed),
         "changed": bool(documents),
     }
     losing_access = tuple(sorted({node, *(member.key for member in removed)}))

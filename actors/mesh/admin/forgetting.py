@@ -53,7 +53,7 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
         "forgotten": _name_rows(targets),
         "admins": _name_rows([member for member in pruned if member.key in admins]),
         "older": [],
-        "warnings": [*lost_devices, *stale_reference_warnings(directory, targets, wall)],
+        "warnings": [*lost_devices, *stale_reference_warnings(directory, targets)],
         "changed": bool(documents),
     }
     return Change(documents=documents, response=response)

@@ -7,6 +7,7 @@ from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import MeshContext
 from actors.mesh.directory import MemberDirectory
+from smeg.acl.bindings import Holders
 from smeg.acl.reach_binding import voided_reaches
 from smeg.commands.owners import (
     OWNED_MACHINES,
@@ -22,7 +23,6 @@ from smeg.crdt.inventory import DeviceEntry, Entry, Inventory, NodeEntry
 from smeg.documents.addresses import node_id
 from smeg.documents.records import Member
 from smeg.model.settings.owners import Owner, is_called, owners_of
-from smeg.model.settings.reaches import as_texts
 
 
 @handles(OWNED_MACHINES)
@@ -59,9 +59,11 @@ def _token_rows(context: MeshContext) -> Iterator[OwnedToken]:
 
 
 def _reach_rows(inventory: Inventory) -> Iterator[OwnedReach]:
+    holders = Holders(inventory)
     for owner_id, items in sorted(inventory.facts.settings.reaches.items()):
+        reach, gone = holders.reach_texts(items), holders.gone_texts(items)
         for owner in inventory.owners_in([owner_id]):
-            yield OwnedReach(owner=owner.name, owner_id=owner.id, reach=as_texts(items))
+            yield OwnedReach(owner=owner.name, owner_id=owner.id, reach=reach, gone=gone)
 
 
 def _former_owners_roles(inventory: Inventory) -> Iterator[OwnedRole]:

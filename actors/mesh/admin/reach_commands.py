@@ -1,12 +1,16 @@
-"""Handles `grant` and `revoke` with `--reach`, which change where a person's guest machines may connect."""
+"""Handles `grant` and `revoke` with `--reach`, which change where a person's guest machines may connect, and the
+steps of `evict-owner` that end her reach and her name."""
 
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import handles
 from actors.mesh.context import MeshContext
 from actors.mesh.guest_reach import current_reach, read_within_limit, sign_items, widened
+from actors.mesh.lookup import owner_id
+from smeg.acl.bindings import Holders
 from smeg.acl.entities import known_entities
 from smeg.acl.reach_binding import BoundReach, without_items
 from smeg.commands.owners import (
+    END_OWNER,
     END_REACH,
     GRANT_REACH,
     REVOKE_REACH,
@@ -15,12 +19,12 @@ from smeg.commands.owners import (
     OfOwner,
     ReachChange,
 )
-from smeg.commands.values import problem_row
+from smeg.commands.values import Changed, problem_row
 from smeg.crdt.inventory import DeviceEntry, Inventory
 from smeg.errors import LocalError
 from smeg.model.membership.delivery import Delivery
-from smeg.model.settings.owners import GUEST, Owner, owner_tag
-from smeg.model.settings.reaches import as_texts, ending_value, setting_name
+from smeg.model.settings.owners import ENDED, GUEST, Owner
+from smeg.model.settings.reaches import ending_value, setting_name
 from smeg.util.replacing import replace
 
 
@@ -53,6 +57,15 @@ def end_reach(context: MeshContext, arguments: OfOwner) -> Change[ChangedReach]:
     return Change(documents=signed.documents, response=response, delivery=_delivery(context, owner))
 
 
+@handles(END_OWNER)
+def end_owner(context: MeshContext, arguments: OfOwner) -> Change[Changed]:
+    owner = _owner(context, arguments)
+    if owner.id in context.facts.settings.ended_owners:
+        return Change(response={"changed": False})
+    signed = context.setting_signer.sign_change(context.directory.setting(ENDED + owner.id), lambda _: b"ended")
+    return Change(documents=signed.documents, response={"changed": True})
+
+
 def _delivery(context: MeshContext, owner: Owner) -> Delivery:
     inventory = context.inventory
     machines = (key for key, entry in inventory.nodes.items() if owner.id in inventory.tags_of(entry))
@@ -62,15 +75,15 @@ def _delivery(context: MeshContext, owner: Owner) -> Delivery:
 def _owner(context: MeshContext, arguments: OfOwner) -> Owner:
     """Raises `LocalError`, also if this node is no admin."""
     context.authority.require_admin()
-    return context.inventory.owners_in([owner_tag(arguments["owner"])])[0]
+    return context.inventory.owners_in([owner_id(context, arguments["owner"])])[0]
 
 
-def _has_guest(inventory: Inventory, owner_id: str, wall: int) -> bool:
-    if any({owner_id, GUEST} <= token.tags for token in inventory.open_tokens(wall)):
+def _has_guest(inventory: Inventory, id_: str, wall: int) -> bool:
+    if any({id_, GUEST} <= token.tags for token in inventory.open_tokens(wall)):
         return True
     for entry in inventory.machines:
         tags = inventory.tags_of(entry)
-        if owner_id not in tags:
+        if id_ not in tags:
             continue
         peer = inventory.nodes.get(entry.peer) if isinstance(entry, DeviceEntry) else None
         has_guest_as_peer = peer is not None and GUEST in inventory.tags_of(peer)
@@ -83,10 +96,12 @@ def _sign(context: MeshContext, owner: Owner, reach: BoundReach) -> Change[Chang
     documents = sign_items(context, owner.id, reach.items)
     if not documents:
         context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
+    holders = Holders(context.inventory)
     response = ChangedReach(
         owner=owner.name,
         owner_id=owner.id,
-        reach=as_texts(reach.items),
+        reach=holders.reach_texts(reach.items),
+        gone=holders.gone_texts(reach.items),
         warnings=list(map(problem_row, reach.warnings)),
         changed=bool(documents),
     )

@@ -1,4 +1,4 @@
-"""Warns about the subnets, access rules, tags, DNS records and services of members which an admin removes.
+"""Warns about the subnets, access rules, reaches, tags, DNS records and services of members which an admin removes.
 
 These references are bound to keys, not names, so they do not carry over to a rebuilt machine with the same name.
 """
@@ -8,12 +8,8 @@ from collections.abc import Iterator, Sequence
 
 from actors.mesh.admin.name_handovers import name_handovers
 from actors.mesh.directory import MemberDirectory
-from smeg.acl.absent_hosts import expired_hosts
-from smeg.acl.entities import ID_LENGTH, Kind, known_entities
-from smeg.acl.rebinding import command_to_rebind, stale_names
-from smeg.acl.signed_rules import rules_of
+from smeg.acl.bindings import Binding, Use, bindings, command_to_rebind, holder_id
 from smeg.commands.values import ProblemRow, problem_row
-from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import Problem
@@ -27,7 +23,7 @@ from smeg.model.routes.advertisement_labels import is_for_routes, originated_net
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.model.settings.dns_records import DnsRecord, full_name
-from smeg.model.settings.owners import without_owner
+from smeg.model.settings.owners import name_in, without_owner
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.domains import DEFAULT_ZONE
 from smeg.util.prefixes import not_within
@@ -36,21 +32,35 @@ MAX_WARNINGS = 20
 """The limit for one `forget` or `evict`."""
 
 
-def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Member], wall: int) -> list[ProblemRow]:
+def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Member]) -> list[ProblemRow]:
     if not removed:
         return []
     references = _StaleReferences(directory, removed)
-    found = [*references.subnets(), *references.rules(directory.facts.at(wall)), *references.tags()]
+    found = [*references.subnets(), *references.rules(), *references.reaches(), *references.tags()]
     found += [*references.dns_records(), *references.services()]
     found += name_handovers(directory, dict.fromkeys(member.key for member in removed))
     return list(map(problem_row, found[:MAX_WARNINGS]))
 
 
 def stale_device_warnings(directory: MemberDirectory, device: Device) -> list[ProblemRow]:
-    bound = rules_of(directory.facts.settings.rules.setting).names.items()
-    hint = f"remove it with `smeg-cli rules edit {directory.mesh_name}`"
-    names = (name for name, ids in bound if wireguard_text(device.wireguard) in ids)
-    return [problem_row(Problem("stale-rules", f"the access rules still refer to {name}", hint)) for name in names]
+    mesh = directory.mesh_name
+    found = []
+    for each in bindings(directory.facts.settings):
+        if each.holder != wireguard_text(device.wireguard):
+            continue
+        if each.use is Use.REACH:
+            found.append(_stale_reach(mesh, each, device.name))
+        else:
+            hint = f"remove it with `smeg-cli rules edit {mesh}`"
+            found.append(Problem("stale-rules", f"the access rules still refer to {each.name}", hint))
+    return list(map(problem_row, found))
+
+
+def _stale_reach(mesh: str, binding: Binding, name: str) -> Problem:
+    person = name_in(binding.subject)
+    message = f"the reach of {person} has the old {name}, and does not apply to a replacement"
+    revoke = f"`smeg-cli revoke {mesh} --owner {person} --reach {binding.name}`"
+    return Problem("stale-reach", message, f"remove it with {revoke}; `smeg-cli grant` adds a replacement")
 
 
 def _subnet_offers(facts: MeshFacts) -> Iterator[tuple[NodeKey, Network]]:
@@ -75,6 +85,14 @@ class _StaleReferences:
         self._removed = {member.key: member for member in removed}
         self._staying = {each.record.name: each for key, each in directory.members.items() if key not in self._removed}
 
+        devices = (device for peer, device in directory.facts.devices.values() if peer in self._removed)
+        self._leaving = {holder_id(member.key): member.record.name for member in removed}
+        self._leaving |= {wireguard_text(device.wireguard): device.name for device in devices}
+        self._bound = [each for each in bindings(self._settings) if each.holder in self._leaving]
+
+    def _subjects(self, use: Use) -> list[str]:
+        return list(dict.fromkeys(each.subject for each in self._bound if each.use is use))
+
     def subnets(self) -> Iterator[Problem]:
         """Warn of the subnets that lose their last router, because their packets then leave unencrypted."""
         facts = self._directory.facts
@@ -87,25 +105,12 @@ class _StaleReferences:
             hint = "to keep these packets in the mesh, run `smeg-cli share` on another subnet router"
             yield Problem("subnets-lost", message, hint)
 
-    def rules(self, facts: MeshFacts) -> Iterator[Problem]:
-        """Warn if the rules name a removed member. Lists all stale names, because reapplying rebinds them all."""
-        signed = rules_of(self._settings.rules.setting)
-        leaving = {node_id(key)[:ID_LENGTH] for key in self._removed}
-        leaving |= {wireguard_text(each.wireguard) for peer, each in facts.devices.values() if peer in self._removed}
-        if all(map(leaving.isdisjoint, signed.names.values())):
-            return  # The rest goes through all members, and `evict-owner` would do so for each machine.
-
-        hosts = [each for each in known_entities(facts) if each.kind in (Kind.MEMBER, Kind.DEVICE)]
-        hosts += expired_hosts(self._directory.inventory)
-        # `via` has the nodes through which a host is reached: a member itself, or the peers of a device.
-        staying = [each for each in hosts if each.via.isdisjoint(self._removed)]
-        stale = stale_names(signed, staying)
-        if stale == stale_names(signed, hosts):
+    def rules(self) -> Iterator[Problem]:
+        stale = self._subjects(Use.RULES)
+        if not stale:
             return
-
-        taken = {name for each in staying for name in (each.name, each.alias)}
-        command = f"`{command_to_rebind(self._mesh)}`"
-        missing = ", ".join(name for name in stale if name not in taken)
+        command = f"`{command_to_rebind(self._mesh, stale)}`"
+        missing = ", ".join(name for name in stale if name not in self._staying)
         if missing:
             edit = f"`smeg-cli rules edit {self._mesh}`"
             hint = f"remove {missing} from the rules with {edit}; or, once a replacement has joined, run {command} here"
@@ -113,6 +118,10 @@ class _StaleReferences:
             hint = f"to bind the rules to the new {', '.join(stale)}, run {command} here"
         message = f"the access rules refer to the old {', '.join(stale)}, and do not apply to a replacement"
         yield Problem("stale-rules", message, hint)
+
+    def reaches(self) -> Iterator[Problem]:
+        bound = (each for each in self._bound if each.use is Use.REACH)
+        return (_stale_reach(self._mesh, each, self._leaving[each.holder]) for each in bound)
 
     def tags(self) -> Iterator[Problem]:
         for old in self._removed.values():
@@ -128,12 +137,9 @@ class _StaleReferences:
                 yield Problem("stale-tags", message, f"to give it these tags, run `{command}` here")
 
     def dns_records(self) -> Iterator[Problem]:
-        for record in self._settings.dns_records.by_key.values():
+        for record in map(self._settings.dns_records.by_key.__getitem__, self._subjects(Use.RECORD)):
             hosts = (each.host for each in record.servers if isinstance(each.host, bytes))
             old = [self._removed[key].record.name for key in hosts if key in self._removed]
-            if not old:
-                continue
-
             name = full_name(record.key, f"{self._mesh}.{DEFAULT_ZONE}") if "." in record.key else record.key
             kind = "split DNS domain" if record.is_forwarded else "DNS record"
             command = f"`{self._command_to_replace(record, name)}`"
@@ -145,10 +151,8 @@ class _StaleReferences:
             yield Problem("stale-name", f"the {kind} {name} still points to the old {old[0]}", hint)
 
     def services(self) -> Iterator[Problem]:
-        for service in self._settings.service_addresses.values():
+        for service in map(self._settings.service_addresses.__getitem__, self._subjects(Use.SERVICE)):
             old = [self._name_of(key) for key in service.providers if key in self._removed]
-            if not old:
-                continue
 
             # `name add` refuses a provider that was removed earlier.
             known = [key for key in service.providers if key in self._removed or key in self._directory.with_hidden]

@@ -50,6 +50,7 @@ const CHANGES = {
   "ipv4-changed": ["BY changed the IPv4 setting"],
   "tags-changed": ["BY changed the tags of NAME"],
   "reach-changed": ["BY changed the reach of NAME"],
+  "owner-evicted": ["BY evicted the person NAME", "bad"],
   "limit-changed": ["BY changed the access of NAME"],
   "names-changed": ["BY changed a DNS record"],
   "device-added": ["BY added the device NAME", "good"],

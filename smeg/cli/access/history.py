@@ -31,6 +31,7 @@ _SENTENCES = {
     "ipv4-changed": "{signer} changed the IPv4 setting",
     "tags-changed": "{signer} set the tags of {subject}",
     "reach-changed": "{signer} set the reach of {subject}",
+    "owner-evicted": "{signer} evicted the person {subject}",
     "limit-changed": "{signer} changed the access of {subject}",
     "names-changed": "{signer} changed a DNS record",
     "device-added": "{signer} added the device {subject}",

@@ -44,7 +44,7 @@ def _cells(person: PersonRow) -> tuple[str, ...]:
         ", ".join(person["tags"]),
         local_time(person["next_expiry"]),
         "yes" if person["signs_in"] else "no",
-        reach_text(person["reach"], person["void_reach"]),
+        reach_text(person["reach"], person["void_reach"], person["gone_reach"]),
     )
 
 

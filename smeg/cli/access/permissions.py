@@ -15,6 +15,7 @@ from smeg.cli.outdated_devices import noting_outdated_devices
 from smeg.cli.output import local_time, name_and_id
 from smeg.cli.parameters import NODE, ReplaceableArgument, owner_option
 from smeg.cli.program import report, report_with_hint, with_settings
+from smeg.cli.reach import reach_text
 from smeg.cli.settings import CliSettings
 from smeg.client.people import grant_reach, revoke_reach
 from smeg.client.removal_impact import removal_warnings
@@ -131,7 +132,7 @@ def _reach_change(mesh: str, owner: str | None, reach: tuple[str, ...], other_ar
 
 
 def _show_reach(result: ChangedReach) -> None:
-    reach = ", ".join(result["reach"]) or "nothing"
+    reach = reach_text(result["reach"], (), result.get("gone", ())) or "nothing"
     report("done" if result["changed"] else "unchanged", f"the reach of {result['owner']}: {reach}")
     for warning in result["warnings"]:
         report_with_hint("warning", warning)

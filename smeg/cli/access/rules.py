@@ -1,8 +1,7 @@
 """Implements `smeg-cli rules`, which shows, checks and changes the access rules (ACL) of a mesh.
 
 The daemon parses the rules and computes their effect. A "trial" is a change that is rolled back
-unless it is confirmed in time. "Lost" rules were overwritten by another admin's concurrent change. In responses,
-`gone` lists the names in the rules whose members have left, and `moved` those that now belong to another machine.
+unless it is confirmed in time. "Lost" rules were overwritten by another admin's concurrent change.
 """
 
 import os
@@ -18,7 +17,7 @@ from smeg.cli import output
 from smeg.cli.access.connections import show_breakage
 from smeg.cli.access.rules_preview import (
     check_rules,
-    confirm_risks,
+    confirm_denying_all,
     offer_rollback,
     show_changes,
     warn_of_lockout,
@@ -44,6 +43,7 @@ from smeg.commands.rules import (
     RULES_UNDO,
     AppliedRules,
     ApplyRulesRequest,
+    BindingOptions,
     CheckedRules,
     EnforcingMember,
     LostRules,
@@ -51,7 +51,7 @@ from smeg.commands.rules import (
 )
 from smeg.edges.system.user_files import read_config_text
 from smeg.errors import LocalError
-from smeg.model.settings.owners import NAMED
+from smeg.model.settings.owners import name_in
 from smeg.util.notation import first_few
 from smeg.util.text_decoding import UNDECODED
 
@@ -74,6 +74,11 @@ _trial_option = click.option(
     "--confirm", "trial", type=Duration(MAX_TRIAL_SECONDS), metavar="TIME",
     help="Roll back after TIME, such as 60s, unless you run `smeg-cli rules confirm`.",
 )  # fmt: skip
+_rebind_option = click.option(
+    "--rebind", multiple=True, metavar="NAME",
+    help="Give NAME in the rules, such as nas or user:ada, to whoever has it now; can be repeated.",
+    callback=lambda _context, _option, names: BindingOptions(rebind=list(names)) if names else BindingOptions(),
+)  # fmt: skip
 
 
 @click.group()
@@ -93,10 +98,11 @@ def rules() -> None:
 @rules.command()
 @mesh_argument
 @click.argument("file", type=click.Path(allow_dash=True))
+@_rebind_option
 @with_settings
-def check(settings: CliSettings, mesh: str, file: str) -> int:
+def check(settings: CliSettings, mesh: str, file: str, rebind: BindingOptions) -> int:
     """Validate the rules in FILE, without applying them."""
-    result = check_rules(settings, mesh, _read_rules(file))
+    result = check_rules(settings, mesh, _read_rules(file), rebind)
     settings.show(result, lambda _: _show_diagnostics(file, result))
     if result["mistakes"]:
         return UNHEALTHY
@@ -112,17 +118,18 @@ def check(settings: CliSettings, mesh: str, file: str) -> int:
 @rules.command()
 @mesh_argument
 @click.argument("file", type=click.Path(allow_dash=True))
+@_rebind_option
 @with_settings
-def diff(settings: CliSettings, mesh: str, file: str) -> int:
+def diff(settings: CliSettings, mesh: str, file: str, rebind: BindingOptions) -> int:
     """Preview who would lose and gain access with the rules in FILE.
 
     On an admin, it also asks the affected members which connections of the last week would break.
     """
     text = _read_rules(file)
-    result = check_rules(settings, mesh, text)
+    result = check_rules(settings, mesh, text, rebind)
     if settings.machine_format is None:
         _show_preview(file, result)  # At once, because the members may take a while.
-    broken = breakage(settings.ask, mesh, text, result["affected"])
+    broken = breakage(settings.ask, mesh, text, result["affected"], rebind.get("rebind", ()))
     settings.show({**result, **broken}, lambda _: show_breakage(broken))
     warn_of_lockout(result)
     warn_of_unable_members(result)
@@ -135,10 +142,18 @@ def diff(settings: CliSettings, mesh: str, file: str) -> int:
 @_trial_option
 @click.option("--replace", is_flag=True, help="Apply the rules even if another admin has changed the rules meanwhile.")
 @click.option("--yes", is_flag=True, help="Do not ask, even if machines lose access.")
+@_rebind_option
 @offline_option
 @with_settings
 def apply(
-    settings: CliSettings, mesh: str, file: str, trial: int | None, replace: bool, yes: bool, offline: bool
+    settings: CliSettings,
+    mesh: str,
+    file: str,
+    trial: int | None,
+    replace: bool,
+    yes: bool,
+    rebind: BindingOptions,
+    offline: bool,
 ) -> int:
     """Apply the rules in FILE to all members. Run this on an admin.
 
@@ -146,7 +161,7 @@ def apply(
     for the online members. The exit status is 3 if FILE has errors, or if one of them does not enforce the rules.
     """
     request = ApplyRulesRequest(mesh=mesh, text=_read_rules(file), replace=replace, trial=trial, offline=offline)
-    status = _try_apply(settings, file, request, yes)
+    status = _try_apply(settings, file, {**request, **rebind}, yes)
     return UNHEALTHY if status is None else status
 
 
@@ -155,7 +170,7 @@ def _try_apply(
 ) -> int | None:
     """Validate, preview and apply the rules. Returns the exit status, or None if their text has errors."""
     mesh = arguments["mesh"]
-    result = check_rules(settings, mesh, arguments["text"], arguments.get("bindings"))
+    result = check_rules(settings, mesh, arguments["text"], arguments)
     if result["mistakes"] or settings.machine_format is None:
         settings.show(result, partial(_show_preview, file))
     if result["mistakes"]:
@@ -176,7 +191,8 @@ def _confirmed(
     settings: CliSettings, request: ApplyRulesRequest, result: CheckedRules, *, is_interactive: bool, always_ask: bool
 ) -> ApplyRulesRequest:
     """Ask what --yes would skip. Returns the request, as a trial if the user wants one. Raises if the user declines."""
-    confirm_risks(result, is_interactive)
+    if result["blocks_everything"]:
+        confirm_denying_all(is_interactive)
     warn_of_lockout(result)
     may_ask = is_interactive and settings.can_ask
 
@@ -184,7 +200,7 @@ def _confirmed(
     is_at_terminal = is_interactive and sys.stderr.isatty()
     if is_at_terminal and result["ends_connection"] and not request.get("trial"):
         return {**request, "trial": offer_rollback(request["mesh"])}
-    if not may_ask or result["blocks_everything"]:  # `confirm_risks` has asked about that.
+    if not may_ask or result["blocks_everything"]:
         return request
 
     loses_access = any(not row["gained"] for row in result["changes"])
@@ -241,9 +257,10 @@ def _show_applied(mesh: str, result: AppliedRules) -> None:
 @rules.command()
 @mesh_argument
 @_trial_option
+@_rebind_option
 @offline_option
 @with_settings
-def edit(settings: CliSettings, mesh: str, trial: int | None, offline: bool) -> int:
+def edit(settings: CliSettings, mesh: str, trial: int | None, rebind: BindingOptions, offline: bool) -> int:
     """Change the rules in your editor, and apply them. Run this on an admin.
 
     Without an editor, write the rules to a file and run `smeg-cli rules apply FILE`.
@@ -257,16 +274,14 @@ def edit(settings: CliSettings, mesh: str, trial: int | None, offline: bool) -> 
     while True:
         click.edit(filename=name)
         text = _read_rules(name)
-        # Unchanged text is still applied if a name in it now belongs to a reinstalled machine, to rebind the name.
-        needs_applying = text != before or (current["gone"] and check_rules(settings, mesh, text)["moved"])
-        if not needs_applying:
+        if text == before and not rebind:
             os.unlink(name)
             report("done", "nothing was changed")
             return 0
         # With `strict`, the daemon refuses the text after any change since `version`, and not only another admin's.
         arguments = ApplyRulesRequest(mesh=mesh, text=text, version=version, strict=True, trial=trial, offline=offline)
         try:
-            status = _try_apply(settings, name, arguments, yes=False)
+            status = _try_apply(settings, name, {**arguments, **rebind}, yes=False)
         except LocalError, click.Abort:
             report("hint", f"your edits are saved in {name}")
             raise
@@ -423,6 +438,7 @@ def _show_status(result: RulesInForce) -> None:
     if result["text"] is None:
         print_labelled("note", NO_RULES, "yellow")
         _show_conflict(result)
+        _show_bindings(result)
         _show_guests(result)
         _show_lagging(result)
         return
@@ -438,18 +454,21 @@ def _show_status(result: RulesInForce) -> None:
         choices = "run `smeg-cli rules confirm` to keep them, or `smeg-cli rules undo` to roll back"
         print_labelled("next", f"these rules are on trial; {choices}", "cyan")
     _show_conflict(result)
-
-    for name in result["gone"]:
-        note = f"the rules name {name}, which has left; they do not apply to a new member with this name"
-        print_labelled("note", note, "yellow")
-    if result["gone"]:
-        command = f"smeg-cli rules edit {result['mesh']['name']}"
-        hint = f"run `{command}` on an admin: remove the name, or save to bind it to a new member"
-        print_labelled("hint", hint, "cyan")
+    _show_bindings(result)
     for spoofing_warning in result["unproven"]:
         print_labelled("note", spoofing_warning, "yellow")
     _show_guests(result)
     _show_lagging(result)
+
+
+def _show_bindings(result: RulesInForce) -> None:
+    for each in result.get("stale", ()):
+        print_labelled("note", each["message"], "yellow")
+        if each["hint"]:
+            print_labelled("hint", each["hint"], "cyan")
+    if admins := first_few(result.get("rebinding_admins", ())):
+        note = f"these admins run 2.0.0, whose `rules apply` and `--owner` give old rules to namesakes: {admins}"
+        print_labelled("note", note, "yellow")
 
 
 def _show_lagging(result: RulesInForce) -> None:
@@ -460,7 +479,7 @@ def _show_lagging(result: RulesInForce) -> None:
 def _show_guests(result: RulesInForce) -> None:
     for owner, reach in result["reaches"].items():
         destinations = reach_text(reach, result["void_reach"])
-        print_labelled("note", f"the guest machines of {owner.removeprefix(NAMED)} reach {destinations}", "cyan")
+        print_labelled("note", f"the guest machines of {name_in(owner)} reach {destinations}", "cyan")
     unconfirmed = [row["name"] for row in result["members"] if row["has_tunnels"] and not row["lists_addresses"]]
     if result["limits_guests"] and unconfirmed:
         note = f"these members have not confirmed that they leave guests out: {first_few(unconfirmed)}"

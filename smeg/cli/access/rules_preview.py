@@ -9,7 +9,7 @@ from smeg.cli.output import coloured, sanitise
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.cli.wrapping import wrapped
-from smeg.commands.rules import RULES_CHECK, CheckedRules, CheckRulesRequest, RulesChange
+from smeg.commands.rules import RULES_CHECK, BindingOptions, CheckedRules, CheckRulesRequest, RulesChange
 from smeg.edges.system.processes import ssh_login
 from smeg.errors import LocalError
 
@@ -19,11 +19,13 @@ _MAX_CHANGES = 20
 """How many losses, and how many gains, are listed."""
 
 
-def check_rules(settings: CliSettings, mesh: str, text: str, bindings: dict[str, str] | None = None) -> CheckedRules:
+def check_rules(settings: CliSettings, mesh: str, text: str, options: BindingOptions) -> CheckedRules:
     """Have the daemon validate the rules, and test them against the user's ssh connection."""
     arguments: CheckRulesRequest = {"mesh": mesh, "text": text}
-    if bindings:
+    if bindings := options.get("bindings"):
         arguments["bindings"] = bindings
+    if rebind := options.get("rebind"):
+        arguments["rebind"] = rebind
     if (login := ssh_login()) is not None:
         arguments |= {"client": str(login.client), "server": str(login.server), "port": login.port}
     return settings.ask(RULES_CHECK(arguments))
@@ -65,18 +67,12 @@ def _sentence(row: RulesChange, verb: str) -> str:
     return f"{who} {verb if is_plural else verb + 's'} {what}"
 
 
-def confirm_risks(result: CheckedRules, is_interactive: bool) -> None:
-    """Ask whether each likely mistake is intended. Raises `LocalError` if there is one and nobody can be asked."""
-    risks = []
-    for name in result["moved"]:
-        kind = "person" if name.startswith("user:") else "machine"
-        risks.append(f"{name} now means a different {kind} than in the current rules")
-    if result["blocks_everything"]:
-        risks.append("these rules allow nothing")
-    for risk in risks:
-        if not is_interactive:
-            raise LocalError("unconfirmed", risk, "add --yes if that is intended")
-        output.confirm(f"{risk}. Is that intended?", abort=True)
+def confirm_denying_all(is_interactive: bool) -> None:
+    """Ask whether empty rules are intended. Raises `LocalError` if nobody can be asked."""
+    risk = "these rules allow nothing"
+    if not is_interactive:
+        raise LocalError("unconfirmed", risk, "add --yes if that is intended")
+    output.confirm(f"{risk}. Is that intended?", abort=True)
 
 
 def warn_of_unable_members(result: CheckedRules) -> None:

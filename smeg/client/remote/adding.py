@@ -37,8 +37,9 @@ from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.edges.underlay.addresses import may_be_overlay
 from smeg.edges.underlay.remote_hosts import connect
 from smeg.errors import LocalError, Problem, SmegError, suppress_codes
-from smeg.model.settings.owners import owner_tag
+from smeg.model.settings.owners import has_owner
 from smeg.problems.clock_check import utc_text
+from smeg.util.dns_labels import label_or_text
 from smeg.wire.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 
 TOKEN_SECONDS = 600
@@ -380,6 +381,6 @@ def _missing_grant_options(wanted: AdmissionArguments, member: MemberRow) -> lis
         options.append(f"--role {wanted['role']}")
     if "lasts" in wanted:
         options.append(f"--lasts {wanted['lasts']}s")
-    if owner and owner_tag(owner) not in member["tags"]:
+    if owner and not has_owner(member["tags"], label_or_text(owner.removeprefix("user:"))):
         options.append(f"--owner {owner}")
     return options

@@ -40,7 +40,9 @@ class ReachItem(Struct, frozen=True, order=True):
     @property
     def name(self) -> str:
         """The destination as admins write it."""
-        return self.destination.replace(f"tag:{owners.NAMED}", "user:")
+        if self.destination.startswith(f"tag:{owners.NAMED}"):
+            return "user:" + owners.name_in(self.destination.removeprefix("tag:"))
+        return self.destination
 
     def __str__(self) -> str:
         """The item as `--reach` takes it."""
@@ -63,7 +65,7 @@ def owner_in(setting: str) -> str | None:
 
 def person_in(setting: str) -> str:
     """The owner of a reach, for messages. A person who has signed in goes by her id."""
-    return (owner_in(setting) or "").removeprefix(owners.NAMED)
+    return owners.name_in(owner_in(setting) or "")
 
 
 def reaches_in(settings: Mapping[str, MergedState]) -> dict[str, frozenset[ReachItem]]:

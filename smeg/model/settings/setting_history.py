@@ -21,8 +21,10 @@ from smeg.model.devices.evictions import key_in_setting_name, name_and_reason
 from smeg.model.settings import reaches, restrictions, service_addresses, split_dns_options, tags
 from smeg.model.settings.dns_records import DNS_PORT, SplitDnsOptions, SubnetHost, target_text
 from smeg.model.settings.name_merging import RecordWrite, unpack
+from smeg.model.settings.owners import ENDED, name_in
 from smeg.model.settings.tag_merging import signed_tags
 from smeg.problems.clock_check import utc_text
+from smeg.util.dns_labels import is_label
 from smeg.util.replacing import replace
 
 MemberName = Callable[[NodeKey], str]
@@ -98,6 +100,13 @@ def reach_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterato
             items = reaches.as_texts(reaches.items_in(signed_tags(each.value)))
             summary = ", ".join(items) or "nothing"
             yield HistoryLine(each, f"{person}: {summary}", name=person, summary=summary)
+
+
+def ended_owner_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+    for each in versions:
+        id_ = each.name.removeprefix(ENDED)
+        if is_label(id_):
+            yield HistoryLine(each, name_in(id_), name=name_in(id_), summary="")
 
 
 def dns_record_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:

@@ -35,6 +35,7 @@ from smeg.model.settings import (
     tags,
 )
 from smeg.model.settings.merged_state import ChangeVersion, MergedState
+from smeg.model.settings.owners import ENDED
 from smeg.model.settings.setting_history import HistoryLine, MemberName
 from smeg.problems.guests import REACH_CONFLICT
 from smeg.problems.kind import ProblemKind
@@ -186,6 +187,14 @@ KINDS = (
         event="reach-changed",
         history=setting_history.reach_lines,
         importance=Importance.OTHER,
+    ),
+    SettingKind(
+        name=ENDED,
+        merge=MergePolicy.ANY_VERSION,
+        conflict=None,
+        event="owner-evicted",
+        history=setting_history.ended_owner_lines,
+        importance=Importance.REVOCATION,
     ),
     SettingKind(
         name=name_merging.SETTING,

@@ -29,6 +29,7 @@ from smeg.model.settings.merged_settings import MergedSettings
 from smeg.model.settings.merged_state import ChangeVersion, MergedState, SettingsClock, merge_settings, merged_state_of
 from smeg.model.settings.moved_addresses import PREFIX as MOVED_ADDRESSES
 from smeg.model.settings.moved_addresses import read_moved_addresses
+from smeg.model.settings.owners import ENDED
 from smeg.model.settings.reaches import ReachItem
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.model.storage.manifest import Loss
@@ -132,6 +133,11 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     def reaches(self) -> Mapping[str, frozenset[ReachItem]]:
         """By owner id, for the people whose reach is not empty."""
         return reaches.reaches_in(self.states_with_prefix(reaches.PREFIX))
+
+    @cached_property
+    def ended_owners(self) -> frozenset[str]:
+        """The ids of the people whom `evict-owner` has removed."""
+        return frozenset(name.removeprefix(ENDED) for name in self.states_with_prefix(ENDED))
 
     @cached_property
     def device_restrictions(self) -> Mapping[str, Restriction]:

@@ -11,7 +11,7 @@ one in force, and `concurrent` are the changes that no other change supersedes.
 """
 
 from base64 import b32decode
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -182,9 +182,9 @@ def parse_tags(tags: Iterable[object]) -> frozenset[str]:
     return _check_count(found)
 
 
-def requested_tags(arguments: Mapping[str, Any]) -> frozenset[str]:
+def requested_tags(arguments: Mapping[str, Any], ended_owners: Container[str] = ()) -> frozenset[str]:
     """The `tags` of a request, and the tag for its `owner`. Raises `LocalError`."""
-    owner = [owners.owner_tag(arguments["owner"])] if arguments.get("owner") else []
+    owner = [owners.owner_tag(arguments["owner"], ended_owners)] if arguments.get("owner") else []
     found = parse_tags([*(arguments.get("tags") or ()), *owner])
     has_several_owners = sum(map(owners.is_owner_id, found)) > 1
     if not arguments.get("revoke") and (owners.SELF in found or has_several_owners):

@@ -36,7 +36,7 @@ def rebuilt():
 def test_forget_gives_the_commands_that_hand_everything_to_the_new_machine(rebuilt) -> None:
     warnings = rebuilt[0].ask("forget", mesh="demo", node="host2", dry_run=True)["warnings"]
     assert [each for warning in warnings for each in commands(warning["hint"])] == [
-        "rules show demo | smeg-cli rules apply demo - --yes",
+        "rules show demo | smeg-cli rules apply demo - --rebind host2",
         "grant demo host2 --tag web",
         "name add demo '*.apps.demo.smeg' host2 --replace",
         "name forward demo office.lan host1 --second host2:5353 --replace",

@@ -9,9 +9,9 @@ from shlex import quote
 
 from actors.control.reports.access.exit_verdicts import with_exit_nodes
 from smeg.acl.access import Access
+from smeg.acl.bindings import command_to_rebind
 from smeg.acl.entities import ID_LENGTH, Entity, Kind, as_network, host_name_resolver
 from smeg.acl.parser import ALL, INTERNET, PREFIXES, canonical_name
-from smeg.acl.rebinding import command_to_rebind
 from smeg.acl.services import EVERYTHING, Service, Services, format_services, intersection, read_service, union
 from smeg.acl.signed_rules import SignedRules
 from smeg.acl.users import with_owner_tags, with_user_names
@@ -25,7 +25,7 @@ from smeg.model.membership.annex_table import Annexes
 from smeg.model.membership.name_resolution import ambiguous_name_error, canonical, suggestion
 from smeg.model.membership.published_ports import published_ports
 from smeg.model.settings.enforced_rules import read_report
-from smeg.model.settings.owners import NAMED, owner_of
+from smeg.model.settings.owners import name_in, owner_of
 from smeg.model.settings.reaches import ReachItem
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.dns_labels import label_or_text
@@ -115,7 +115,7 @@ class ConnectionCheck:
         if receiver.entity.kind is Kind.INTERNET or receiver.entity.is_service:
             destination = receiver.entity.name
         item = quote(str(ReachItem(destination, port=port)))
-        return f"`smeg-cli grant --owner {owner.id.removeprefix(NAMED)} --reach {item}` on an admin would allow it"
+        return f"`smeg-cli grant --owner {name_in(owner.id)} --reach {item}` on an admin would allow it"
 
     def _service_at(self, destination: Entity) -> ServiceAddress | None:
         return self._service_addresses.get(destination.site) if destination.is_service else None
@@ -178,7 +178,7 @@ class ConnectionCheck:
         if host.kind is not Kind.MEMBER or not ids or host.id in ids:
             return ""
         old = next((each for each in self._access.entities if each.id in ids), None)
-        commands = [command_to_rebind(self._mesh_name)]
+        commands = [command_to_rebind(self._mesh_name, [host.name])]
         if old is not None:
             if old.name != host.name or not self._is_offline(old):
                 return ""
@@ -199,9 +199,8 @@ class ConnectionCheck:
         if as_network(text.strip()) is None and self._mesh_name in inner_labels:
             text = ".".join(labels[: 1 + inner_labels.index(self._mesh_name)])
         name = with_owner_tags(_canonical(text), self._signed.names)
-        as_tag = name.replace("user:", f"tag:{NAMED}")
-        is_guest_owner = name.startswith("user:") and as_tag.removeprefix("tag:") in self._access.reaches
-        return as_tag if is_guest_owner else name
+        guests = (f"tag:{each}" for each in self._access.reaches if name == f"user:{name_in(each)}")
+        return next(guests, name)
 
     def _find(self, evaluator: Evaluator, name: str, is_source: bool) -> Side:
         """The single source or destination that a name stands for. Raises `LocalError`."""

@@ -11,7 +11,7 @@ from smeg.commands.exits import UseExitRequest
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
-from smeg.model.settings.owners import NAMED, owner_of
+from smeg.model.settings.owners import name_in, owner_of
 from smeg.problems.exits import EXIT_FORBIDDEN
 from smeg.util.notation import first_few
 
@@ -66,7 +66,7 @@ def _denial(view: MeshView, own: NodeKey, keys: list[NodeKey], alternatives: lis
     if own in facts.guest_members and owner is not None and not uses_via:  # With `via`, a guest needs a rule.
         message = f"this node is a guest in {view.name}, and its reach denies it {denied}"
         reach = "internet:dns" if lacks_only_dns else "internet"
-        person = owner.id.removeprefix(NAMED)
+        person = name_in(owner.id)
         return view.with_admin_hint(
             EXIT_FORBIDDEN.problem(message, "guest", owner=person, reach=reach, way_out=way_out)
         )
