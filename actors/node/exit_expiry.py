@@ -1,12 +1,15 @@
-"""Ends the runtime override `smeg-cli exit off` when its time is over, or when the key `exitUse` has changed."""
+"""Makes the changes to `exit.json` that need no command: ends `smeg-cli exit off` when its time is over or the key
+`exitUse` has changed, and pins the name in that key to the meshes in which it first matches."""
 
 from actors.node.mailbox import Outbox
 from actors.node.reloading import ReloadHandler
+from smeg import messages as m
 from smeg.commands.argument_limits import LONGEST_PAUSE
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import write_exit_override
 from smeg.edges.disk.state_files import EXIT
 from smeg.errors import LocalError
+from smeg.model.routes.exit_choice import ExitPin
 from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 
@@ -37,6 +40,23 @@ def expire_exit_off(reloading: ReloadHandler) -> None:
         _try_to_save(reloading, updated)
         # The effective settings stay the same, so the actors need no update.
         reloading.factory.environment = replace(reloading.factory.environment, config=updated)
+
+
+def pin_exit_name(reloading: ReloadHandler, match: m.ExitNameMatched, now: float) -> list[Outbox]:
+    """Pin the name in `exitUse` at its first match, and drop the pin of a former value."""
+    config = reloading.factory.config
+    if config.exit.pin.name == config.exit_use or reloading.factory.environment.is_simulated:
+        return []
+
+    # A mesh that is still starting may have a namesake, and then neither is to be used.
+    memberships = {mesh for mesh, entry in reloading.meshes.items() if entry.is_member}
+    has_match = match.name == config.exit_use and match.meshes and memberships <= match.searched
+    pin = ExitPin(match.name, match.meshes) if has_match else ExitPin()
+    if pin == config.exit.pin:
+        return []
+    pinned = replace(config, exit=replace(config.exit, pin=pin))
+    _try_to_save(reloading, pinned)
+    return reloading.apply_config(pinned, now)
 
 
 def _try_to_save(reloading: ReloadHandler, config: Config) -> None:

@@ -14,7 +14,7 @@ from smeg.edges.disk.state_files import EXIT
 from smeg.edges.exit_setting import read_exceptions
 from smeg.errors import LocalError, Problem, set_in_configuration_error
 from smeg.model.host_setup.host_plan import ip_versions_covered_by
-from smeg.model.routes.exit_choice import ExitOverride
+from smeg.model.routes.exit_choice import ExitOverride, ExitPin
 from smeg.model.routes.route_policy import matches_exit
 from smeg.problems.exits import EXIT_EXCEPTION_REFUSED, EXIT_TURNED_OFF
 from smeg.util.replacing import replace
@@ -30,7 +30,7 @@ def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
     override = ExitOverride(arguments["use"], node, or_direct, offer=config.exit.offer, local_names=local_names)
     if not override.use:
         # `turned_off` holds the value of `exitUse` that is overridden, so that a new value applies again.
-        return replace(config, exit=replace(override, turned_off=config.exit_use))
+        return replace(config, exit=replace(override, turned_off=config.exit_use, pin=config.exit.pin))
 
     exceptions = read_exceptions(arguments.get("exceptions", ()), daemon_uid=os.geteuid())
     if not config.exit_use:
@@ -39,11 +39,13 @@ def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
             raise LocalError("bad-argument", message, "name smaller networks; to use none, run `smeg-cli exit off`")
         return replace(config, exit=replace(override, exceptions=exceptions))
 
-    # The configuration chooses the exit node. Asking for the same only ends an `exit off` or a pause.
+    # The configuration chooses the exit node. Asking for the same ends an `exit off` or a pause, or else the pin.
     is_same_exit = matches_exit(config.exit_use, node, name) if node else config.exit_use == ANY_EXIT
     has_same_flags = or_direct == config.exit_or_direct and local_names == config.exit_local_names
     if is_same_exit and has_same_flags and exceptions == config.configured_exceptions:
-        return replace(config, exit=replace(config.exit, paused_until=0, turned_off=""))
+        resumes = config.is_exit_turned_off or config.exit.paused_until
+        pin = config.exit.pin if resumes else ExitPin()
+        return replace(config, exit=replace(config.exit, paused_until=0, turned_off="", pin=pin))
     alternative = "" if config.exit_use == NO_EXIT else f"run `{_equivalent_command(config)}`"
     raise set_in_configuration_error("exitUse", "the exit node of this host", alternative)
 

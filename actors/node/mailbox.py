@@ -15,6 +15,7 @@ type Inbox = (
     | m.DormantMeshReplaced
     | m.DuplicateCheckContacts
     | m.EvictionUndone
+    | m.ExitNameMatched
     | m.GossipReady
     | m.InterfaceReady
     | m.LinkRestored

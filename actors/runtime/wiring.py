@@ -53,6 +53,7 @@ STATES = frozenset(
         m.EpochSeen,
         m.ExitDegraded,
         m.ExitDnsServed,
+        m.ExitNameMatched,
         m.FactsChanged,
         m.FilterWanted,
         m.FirstContact,

@@ -11,6 +11,7 @@ from smeg.commands.shares import ShareRow
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.errors import Problem
 from smeg.model.host_setup.kernel_routing import SINK_INTERFACE, ListedRoute, Network
+from smeg.model.routes.shares import NESTING_TAG
 
 SITE_HAS_LOWER_PRIORITY = "site-comes-later"
 """The code of the only warning that leaves the routes of the other members unchanged."""
@@ -85,7 +86,8 @@ def _more_specific_warning(network: Network, rows: Collection[ShareRow]) -> Iter
         names = _names(covering[wider])
         mesh = covering[wider][0]["mesh"]
         consequence = f"the members of {mesh} then route it through this machine"
-        yield Problem("displaces-share", f"this takes {network} out of {wider} of {names}: {consequence}")
+        hint = f"at another site, that happens only if an admin has given this machine the tag {NESTING_TAG}"
+        yield Problem("displaces-share", f"this takes {network} out of {wider} of {names}: {consequence}", hint)
 
 
 def _names(rows: Collection[ShareRow]) -> str:

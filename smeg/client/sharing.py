@@ -72,13 +72,15 @@ def share_network(
     own_id = str(status["node"])
     own_label = label_or_text(status["name"])
     # A subnet that is shared again keeps its site, because rules and its mapped subnet depend on that.
-    site_label = label_or_text(site) if site else _present_site(ask, own_id, net) or own_label
+    chosen_site = label_or_text(site) if site else _present_site(ask, own_id, net)
+    site_label = chosen_site or own_label
     is_site_explicit = site is not None or site_label != own_label
     existing = ask(SHARES({"networks": networks, "site": site_label}))
     meshes = _exporting_meshes(existing["meshes"], net)
     _check_no_conflict(existing["shares"], own_id, net, mapped_subnet, site_label, is_site_explicit=is_site_explicit)
     if ip_network(net).version == 4:  # IPv6 subnets have no site.
         _check_is_no_service(existing["service_addresses"], meshes, site_label)
+        site_label = chosen_site or existing.get("default_site", own_label)
 
     mesh_names = {mesh["name"] for mesh in meshes}
     in_meshes = [row for row in existing["shares"] if row["mesh"] in mesh_names]

@@ -95,6 +95,8 @@ class ShareList(TypedDict):
     withheld: list[WithheldShare]
     """Networks that members are set to share, but cannot now."""
     meshes: list[MeshOfShare]
+    default_site: NotRequired[str]
+    """With `site` in the request: that name, followed by the start of this node's id if it is another's site."""
     service_addresses: list[ServiceAddressRow]
     """The services with failover. Their addresses are not among `shares` and `withheld`."""
 

@@ -29,8 +29,8 @@ def with_exit_override(config: Config) -> Config:
     saved, _ = load_kill_switch(config.state_dir)
     backup = saved.override if saved is not None else None  # The saved kill switch has a copy of the override.
 
-    # Without `exit use`, the kill switch comes from the configuration, and there may never have been an `exit.json`.
-    is_file_expected = backup is not None and backup.use is True
+    # Without `exit use` or a pin, the configuration says all, and there may never have been an `exit.json`.
+    is_file_expected = backup is not None and (backup.use is True or bool(backup.pin.name))
     override, damage = load_exit_override(config.state_dir, is_expected=is_file_expected)
     if damage is not None:
         override = backup or _keeping_kill_switch(replace(config, exit=ExitOverride()))

@@ -55,6 +55,13 @@ EXIT_LOOP = ProblemKind(
     "This exit node uses others that would send the traffic back to it.",
     "on one of these exit nodes, choose another one with `smeg-cli exit use NODE`, or run `smeg-cli exit off`",
 )
+EXIT_IN_OTHER_MESH = ProblemKind(
+    "exit-in-other-mesh",
+    Severity.NOTE,
+    Scope.PRIVATE,
+    "`exitUse` matches only outside the mesh of its first match.",
+    "if you trust this exit node, run `smeg-cli exit use {name}`, or write its id in `exitUse`",
+)
 EXIT_AMBIGUOUS = ProblemKind(
     "exit-ambiguous",
     Severity.PROBLEM,

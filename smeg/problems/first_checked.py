@@ -7,7 +7,7 @@ from smeg.problems.catalogue import KINDS
 OWN_FAILURES = """
     actor-down actor-stuck database-damaged device-failed exit-ambiguous exit-open exit-stays exit-untranslated
     helper-failed host-not-set-up key-file-damaged mesh-damaged mesh-newer no-backend no-permission rules-closed
-    rules-outdated store-failed
+    rules-outdated store-failed subnet-conflict
 """
 """These codes say that the daemon fails or refuses its own work, which any new version may cause."""
 NEW_CHECKS = """

@@ -293,3 +293,11 @@ def test_the_name_of_a_service_is_refused_as_a_site(daemon: CannedDaemon) -> Non
     assert result.exit_code == 1
     assert "wiki is a service in home" in result.stderr
     assert asked(daemon, "share") == []
+
+
+def test_a_default_site_is_not_that_of_another_router(daemon: CannedDaemon) -> None:
+    answer(daemon, True, row("a", "paris-aaaaaaaa") | {"network": "10.1.0.0/24"})
+    daemon.answers["shares"]["default_site"] = "paris-aaaaaaaa"
+    daemon.answers["share"] = lambda _: daemon.answers["shares"]["shares"].append(row("a", "paris-aaaaaaaa")) or {}
+    assert run(daemon, "share", OFFICE).exit_code == 0
+    assert asked(daemon, "share")[0]["site"] == "paris-aaaaaaaa"

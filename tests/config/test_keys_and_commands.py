@@ -9,7 +9,9 @@ from actors.node.exit_overrides import exit_off_notes
 from actors.node.overrides import OVERRIDE_HANDLERS
 from smeg.commands.catalogue import find
 from smeg.config.configuration import Config, parse
+from smeg.edges.disk.exit_override import encode_exit_override, parse_exit_override
 from smeg.errors import LocalError
+from smeg.model.routes.exit_choice import ExitOverride, ExitPin
 from smeg.util.replacing import replace
 
 PARIS = "p" * 52
@@ -103,3 +105,12 @@ def test_an_exit_off_from_before_the_key_does_not_count() -> None:
 def test_mistakes_in_entries_are_named(text: str, mistake: str) -> None:
     with pytest.raises(LocalError, match=f"node.yaml:1: .*{mistake}"):
         parse(text, "node.yaml")
+
+
+def test_the_pin_of_a_name_is_saved_and_outlasts_exit_off_but_not_another_name_or_exit_use() -> None:
+    saved = encode_exit_override(ExitOverride(pin=ExitPin("paris", ("home",))))
+    config = replace(parse("exitUse: paris", "node.yaml"), exit=parse_exit_override(saved))
+    use = {"use": True, "node": PARIS, "name": "paris"}
+    assert after(after(config, "exit", use=False), "exit", **use).routes.exit_meshes == {"home"}
+    assert not after(config, "exit", **use).routes.exit_meshes
+    assert not reloaded(config, "exitUse: rome").routes.exit_meshes

@@ -2,7 +2,9 @@
 
 import pytest
 
+from smeg import messages as m
 from smeg.config.configuration import parse
+from smeg.model.routes.exit_choice import ExitOverride, ExitPin
 from smeg.util.replacing import replace
 from tests.routing_table.exit_meshes import id_of, policy, switch, used
 from tests.routing_table.routed_meshes import Meshes
@@ -72,3 +74,33 @@ def test_one_exit_node_may_be_in_two_meshes(world: Meshes) -> None:
     world.add("paris", "ab", policy())
     world.wait()
     assert (used(world), problems(world)) == ({"user": "paris"}, [])
+
+
+def pin(world: Meshes) -> None:
+    """Do what the Node actor does with the match."""
+    match = world.daemons["user"].table.exit_match
+    config = replace(parse("exitUse: paris", "node.yaml"), exit=ExitOverride(pin=ExitPin(match.name, match.meshes)))
+    world.daemons["user"].table.handle(m.Reconfigured("user", 25, config.routes), world.now)
+
+
+def test_a_pinned_name_ignores_the_other_meshes(world: Meshes) -> None:
+    pin(world)
+    add_namesake(world, "b")
+    assert (used(world), problems(world)) == ({"user": "paris"}, [])
+    del world.daemons["paris"]
+    world.wait()
+    assert (used(world), problems(world)) == ({}, ["exit-in-other-mesh"])
+
+
+def test_a_pinned_name_follows_a_replacement_in_its_mesh(world: Meshes) -> None:
+    pin(world)
+    del world.daemons["paris"]
+    add_namesake(world, "a")
+    assert used(world) == {"user": "namesake"}
+
+
+def test_neither_an_ambiguous_name_nor_an_id_is_pinned(world: Meshes) -> None:
+    add_namesake(world, "b")
+    assert world.daemons["user"].table.exit_match.meshes == ()
+    switch(world, user=uses(id_of("paris")))
+    assert world.daemons["user"].table.exit_match.meshes == ()

@@ -15,6 +15,7 @@ export const HINTS = {
   "ipv4-changed": "the tab Machines has the new one; DNS already has it",
   "ipv4-unused": "an admin can turn IPv4 on in the tab Settings",
   "range-changed": "the tab Routes has the mapped subnets",
+  "subnet-conflict": "give this machine the tag nested-subnets; if its site is a service, choose another site",
   "range-taken": "share the subnet again in the tab Routes, with another 'Mapped subnet'",
   "share-hidden": "give that interface other addresses; or use the mapped subnet, which the tab Routes shows",
   "no-provider": "one healthy provider is enough; the tab Routes shows the providers and their check",

@@ -58,7 +58,7 @@ def _turn_off(config: Config) -> bool:
     refuse_links(state_folder)
     before = with_exit_override(config).exit
     # `turned_off` is the value of the configuration key `exitUse` to override. It may change, so use a wildcard.
-    after = ExitOverride(use=False, offer=before.offer, turned_off=ANY_EXIT_USE)
+    after = ExitOverride(use=False, offer=before.offer, turned_off=ANY_EXIT_USE, pin=before.pin)
     write_exit_override(state_folder, after)
     delete_kill_switch(state_folder, LIFTED_KILL_SWITCH)  # The table that `down --direct` has set aside for `up`.
     return replace(config, exit=after).exit_in_force != replace(config, exit=before).exit_in_force

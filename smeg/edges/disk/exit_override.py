@@ -15,7 +15,7 @@ from msgspec import UNSET, Struct, UnsetType
 from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.disk.loader import load, save
 from smeg.edges.disk.state_files import EXIT
-from smeg.model.routes.exit_choice import USER_PREFIX, ExitExceptions, ExitOverride
+from smeg.model.routes.exit_choice import USER_PREFIX, ExitExceptions, ExitOverride, ExitPin
 from smeg.model.storage.damage import Damage
 from smeg.util.replacing import replace
 
@@ -31,6 +31,7 @@ class _Contents(Struct):
     paused_until: int = 0
     turned_off: str = ""
     exceptions: list[str] | UnsetType = UNSET
+    pin: ExitPin | UnsetType = UNSET
 
 
 def load_exit_override(folder: Path, is_expected: bool = False) -> tuple[ExitOverride | None, Damage | None]:
@@ -60,6 +61,7 @@ def encode_exit_override(override: ExitOverride) -> bytes:
     """One line of JSON."""
     fields = asdict(override)
     fields["exceptions"] = override.exceptions.texts() or UNSET
+    fields["pin"] = override.pin if override.pin.name else UNSET
     return msgspec.json.encode(_Contents(**fields)) + b"\n"
 
 
@@ -68,6 +70,7 @@ def parse_exit_override(data: bytes) -> ExitOverride:
     contents = msgspec.convert(orjson.loads(data), _Contents)
     fields = msgspec.structs.asdict(contents)
     fields["exceptions"] = _parse_exceptions(contents.exceptions or [])
+    fields["pin"] = contents.pin or ExitPin()
     return ExitOverride(**fields)
 
 

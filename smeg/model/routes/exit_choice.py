@@ -44,6 +44,13 @@ class ExitExceptions(Struct, frozen=True):
         return [*map(str, self.networks), *(f"{USER_PREFIX}{user}" for user in self.users)]
 
 
+class ExitPin(Struct, frozen=True):
+    """The ids of the meshes in which the `name` in `exitUse` first matched. Any mesh can have a member of that name."""
+
+    name: str = ""
+    meshes: tuple[str, ...] = ()
+
+
 @dataclass(frozen=True, slots=True)
 class ExitOverride:
     """Overrides the exit node settings of the configuration. Where a field is None, the configuration decides."""
@@ -65,6 +72,7 @@ class ExitOverride:
     exit on again. Empty if none is suspended, and `ANY_EXIT_USE` if every value is."""
     exceptions: ExitExceptions = field(default_factory=ExitExceptions)
     """The traffic that bypasses the exit. It reaches the host's plan in `HostSettings.exit`."""
+    pin: ExitPin = field(default_factory=ExitPin)
 
     @property
     def use_now(self) -> bool | None:

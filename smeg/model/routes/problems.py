@@ -13,6 +13,7 @@ from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import free_mesh_network, unmapped
 from smeg.model.per_mesh_config import SHORT_ID
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
+from smeg.model.routes.shares import NESTING_TAG
 from smeg.problems import exits, routes
 from smeg.util.notation import first_few
 
@@ -117,6 +118,23 @@ def mapped_subnet_taken(network: IPv4Network, mapped: IPv4Network, site: str) ->
     return routes.MAPPED_SUBNET_TAKEN.problem(message, network=network)
 
 
+def mapped_subnet_is_real(network: IPv4Network, mapped: IPv4Network, site: str) -> Problem:
+    message = f"{network} is not mapped to {mapped}, because the site {site} shares that subnet"
+    return routes.MAPPED_SUBNET_TAKEN.problem(message, network=network)
+
+
+def subnet_nested(
+    subnet: IPv4Network | IPv6Network, wider: IPv4Network | IPv6Network, router: str, mesh_name: str, own_name: str
+) -> Problem:
+    message = f"this node does not offer {subnet}, because that would take addresses out of {wider} of {router}"
+    return routes.SUBNET_CONFLICT.problem(message, mesh=mesh_name, node=own_name, tag=NESTING_TAG)
+
+
+def site_is_service(network: IPv4Network, site: str) -> Problem:
+    message = f"this node does not offer {network}, because its site {site} is the name of a service"
+    return routes.SUBNET_CONFLICT.problem(message, "service")
+
+
 def ipv4_full(mesh: IPv4Network) -> Problem:
     message = f"this node has no IPv4 address, because all addresses for members in {mesh} are taken"
     return routes.IPV4_FULL.problem(message)
@@ -125,6 +143,11 @@ def ipv4_full(mesh: IPv4Network) -> Problem:
 def exit_ambiguous(name: str, nodes: Iterable[NodeKey]) -> Problem:
     ids = first_few(sorted(node_id(node)[:SHORT_ID] for node in nodes))
     return exits.EXIT_AMBIGUOUS.problem(f"no exit node is used, because several match `exitUse: {name}`: {ids}")
+
+
+def exit_in_other_mesh(name: str, mesh_name: str) -> Problem:
+    message = f"the exit node {name} in {mesh_name} is not used, because `exitUse` first matched in another mesh"
+    return exits.EXIT_IN_OTHER_MESH.problem(message, name=name)
 
 
 def exit_loop(names: Iterable[str]) -> Problem:

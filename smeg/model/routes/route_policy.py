@@ -112,9 +112,18 @@ class RoutePolicy:
     """The traffic that bypasses the exit. It does not affect the choice of routes."""
     bridged: frozenset[str] = frozenset()
     """The ids of the meshes from `smeg-cli bridge on`."""
+    without_site: frozenset[IPv4Network] = field(default=frozenset(), compare=False)
+    """The `shares` whose site is only this node's name, and may differ in each mesh (`default_site.py`)."""
+    exit_meshes: frozenset[str] = frozenset()
+    """The ids of the meshes to which the name in `exitUse` is pinned. Empty if it is not pinned."""
+
+    def allows_exit_in(self, mesh: str) -> bool:
+        return not self.exit_meshes or mesh in self.exit_meshes
 
     def of(self, mesh: str, name: str) -> MeshPolicy:
         policy = entry_for_mesh(self.meshes, mesh, name) or self.general
+        if not self.allows_exit_in(mesh):
+            policy = replace(policy, accept_defaults=False)
         by_command = mesh in self.bridged and not policy.is_bridge_configured
         return replace(policy, bridge=True) if by_command else policy
 
