@@ -155,3 +155,21 @@ def test_her_file_needs_no_resolvconf_and_with_mesh_dns_finds_only_her_reach(wor
     wait_for_value("she finds nas", lambda: laptop.curl("http://nas:8000/").strip(), "nas", 30)
     for hidden in ("admin", "admin.home.smeg", *addresses(admin, "admin")):
         assert laptop.host.run(["getent", "hosts", hidden], check=False, timeout=GENEROUS).stdout == ""
+
+
+@pytest.mark.long
+def test_she_finds_the_names_of_a_bridged_mesh_only_while_it_is_in_her_reach(world):
+    admin, far = start(world, "admin", "far")
+    form_mesh([admin], MESH)
+    form_mesh([far, admin], "work")
+    admin.reconfigure(advertiseRoutes=True)
+    phone = Phone(world)
+    phone.scan(admin, MESH, *PRIYA, "--reach", "mesh:work", "--dns", "mesh")
+
+    def found():
+        answers = (phone.host.run(["getent", "hosts", name], check=False).stdout for name in ("far", "far.work.smeg"))
+        return [address for each in answers for address in each.split()[:1]]
+
+    wait_for_value("she finds far", found, [far.address("work")] * 2, 20)
+    admin.cli_in_process("revoke", MESH, *PRIYA, "--reach", "mesh:work")
+    wait_for_value("far is hidden", found, [], 20)

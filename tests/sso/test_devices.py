@@ -108,3 +108,9 @@ def test_the_services_own_host_counts_as_an_exit_node(site):
     site.admin.does("exit", "offer", "--stop")
     assert "founder takes no new devices" in said
     assert "admin takes no new devices" not in said
+
+
+def test_the_files_of_a_guest_leave_her_dns_alone(site):
+    site.folders.policy.write_text(POLICY.replace("[dev]", "[guest]"))
+    files = downloads(Visitor(site, groups=("staff", "developers")))
+    assert b"DNS" not in files["home.conf"] + files["home-spare.conf"]
