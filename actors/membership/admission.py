@@ -13,7 +13,6 @@ from hmac import compare_digest
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.crdt.admins import roles_by_node
 from smeg.crdt.document_store import DocumentStore
-from smeg.crdt.inventory import role_owners
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import (
@@ -34,9 +33,6 @@ from smeg.documents.tokens import token_proof_message
 from smeg.documents.verifier import check_mesh
 from smeg.errors import RemoteError
 from smeg.model.settings.enforced_rules import SETTING
-from smeg.model.settings.merged_state import merge_settings
-from smeg.model.settings.owners import is_owner_id
-from smeg.model.settings.tags import tags_of_invitation
 from smeg.wire.payloads import PayloadKind, chunks, expect, pack
 
 MAX_CLOCK_LAG = 600
@@ -139,7 +135,7 @@ class Admission:
         if admitted_before is not None:  # A repeated request spends no further use of the token.
             return admitted_before
         self._check_token(certificate, invite)
-        self._check_admin_role(certificate.key, invite)
+        self._check_admin_role(certificate.key)
 
         timestamp = self._timestamp(invite, own)
         signed = new_countersignature(certificate.document, own.credential, timestamp, self._identity)
@@ -229,8 +225,8 @@ class Admission:
         if self._roster.restrictions.of(earlier).has_ended(wall):
             raise RemoteError("grant-expired", "the access that this token gave this node has expired", _GET_NEW_TOKEN)
 
-    def _check_admin_role(self, node: NodeKey, invite: InviteCertificate) -> None:
-        """An admin's key outlasts a leave. A guest or a new owner must not get it with the machine."""
+    def _check_admin_role(self, node: NodeKey) -> None:
+        """No token makes an admin. A role that has outlasted a membership must not go to the machine's next user."""
         admins = self._roster.admins.current()
         is_new = node not in self._replica.records and all(admin.key != node for admin in admins)
         if is_new:
@@ -242,17 +238,9 @@ class Admission:
 
         key = node_id(roles[-1].key)[:SHORT_ID_LENGTH]
         hint = f"run `smeg-cli admin remove {key}` on an admin's machine, and then use this token again"
-        if invite.ends is not None:
-            message = "this machine is still an admin, so it could remove the expiry that this token gives it"
-            raise RemoteError("still-admin", message, hint)
-
-        settings = merge_settings(self._replica.admin_documents.values())
-        memberships = (each for each in credentials if each.node == node)
-        former_owners = {owner.id for owner in role_owners(roles, memberships, settings)}
-        new_owners = set(filter(is_owner_id, tags_of_invitation(invite.document.hash, settings)))
-        if new_owners - former_owners:
-            message = "this machine is still an admin, and this token would give it another owner"
-            raise RemoteError("still-admin", message, hint)
+        if all(admin in roles for admin in admins):
+            hint = f"make a member an admin with `smeg-cli admin add` and the recovery code, then {hint}"
+        raise RemoteError("still-admin", "this machine is still an admin from an earlier membership", hint)
 
     def _count_other_users(self, node: NodeKey, invite: InviteCertificate) -> int:
         """The number of other nodes that have used an invitation. Garbage-collected ephemeral users survive only as

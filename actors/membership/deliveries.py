@@ -22,7 +22,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminDocument
 from smeg.errors import Problem
-from smeg.model.membership.delivery import Delivery, Undelivered
+from smeg.model.membership.delivery import RESIGNATION, Delivery, Undelivered
 from smeg.model.membership.members import Members
 from smeg.problems.members import NOT_DELIVERED
 from smeg.util.backoff import exponential_wait
@@ -71,7 +71,7 @@ class Deliveries:
         }
         self._liveness = m.LivenessChanged(store.mesh, leader=None, pruned=frozenset())
         self._members = store.roster.members
-        self._replies: list[m.Reply] = []
+        self._replies: list[m.Reply | m.ResignationAnswered] = []
         self._are_witnesses_silent = False
         """Whether a wait has timed out, and no witness has confirmed anything since."""
 
@@ -132,7 +132,7 @@ class Deliveries:
         for delivery, pending in list(self._pending.items()):
             self._drop_confirmed(pending, frozenset())
             if pending.is_confirmed or self._needs_no_witness(delivery, members):
-                self._answer(self._pending.pop(delivery), is_delivered=True)
+                self._answer(delivery, self._pending.pop(delivery), is_delivered=True)
                 continue
             if schedule.is_due(pending.offer_at):
                 out += self._offer(pending, self._choose_witnesses(delivery, members), schedule.now)
@@ -140,13 +140,13 @@ class Deliveries:
             self._are_witnesses_silent |= has_timed_out
             if has_timed_out or pending.offer_at is None:
                 pending.is_overdue = True
-                self._answer(pending, is_delivered=False)
+                self._answer(delivery, pending, is_delivered=False)
         return out
 
     def _needs_no_witness(self, delivery: Delivery, members: Members) -> bool:
         """Whether this node is the only one that has to enforce the change, or the only peer, which all others ask."""
         is_only_peer = all(key == self._own or key in self._liveness.hidden for key in members.peers)
-        if is_only_peer and members.is_peer(self._own):
+        if is_only_peer and members.is_peer(self._own) and delivery != RESIGNATION:
             return True
         return all(key == self._own or key in delivery.targets for key in members)
 
@@ -185,13 +185,16 @@ class Deliveries:
         if labels:
             yield self._store.repair.request_annexes(self._own, labels)
 
-    def _answer(self, pending: _Pending, is_delivered: bool) -> None:
+    def _answer(self, delivery: Delivery, pending: _Pending, is_delivered: bool) -> None:
+        is_awaited = pending.deadline is not None
+        if delivery == RESIGNATION and is_awaited:
+            self._replies.append(m.ResignationAnswered(self._store.mesh, is_delivered))
         for reply in pending.replies:
             self._replies.append(m.Reply(reply.request_id, {**(reply.result or {}), "delivered": is_delivered}))
         pending.replies = []
         pending.deadline = None
 
-    def take_replies(self) -> list[m.Reply]:
+    def take_replies(self) -> list[m.Reply | m.ResignationAnswered]:
         replies, self._replies = self._replies, []
         return replies
 

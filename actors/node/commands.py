@@ -37,6 +37,7 @@ from smeg.commands.meshes import (
     DormantMesh,
     DormantMeshList,
     JoinMeshRequest,
+    LeaveRequest,
     Losses,
     LossesRequest,
     NewMeshRequest,
@@ -157,7 +158,7 @@ def _list_losses(context: CommandContext, arguments: LossesRequest) -> list[Outb
 
 
 @handles(LEAVE_MESH)
-def _leave_mesh(context: CommandContext, arguments: InMesh) -> list[Outbox]:
+def _leave_mesh(context: CommandContext, arguments: LeaveRequest) -> list[Outbox]:
     """The reply is sent later, when the mesh's actors have stopped and its state is deleted."""
     if dormant := context.dormant.find(arguments["mesh"]):
         context.dormant.leave(dormant, context.request.request_id)

@@ -15,6 +15,7 @@ from actors.runtime.wiring import MESH_ACTORS, Slot
 from smeg import messages as m
 from smeg.documents.tokens import Token
 from smeg.errors import Problem
+from smeg.model.membership.departure import Departure
 from smeg.model.membership.startup import Origin
 from smeg.model.storage.dormancy import Dormancy
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
@@ -99,6 +100,7 @@ class MeshEntry(Struct):
     """The UDP port of its interface, or the one that the interface will try first. 0 if there is none yet."""
     problem: Problem | None = None
     """Why the mesh has ended. None if this node has left it."""
+    departure: Departure = field(default_factory=Departure)
     ended: EndedMesh | None = None
     """The record of `problem` that the Store saves for `status`. None if the mesh was never established."""
     dormancy: Dormancy | None = None
@@ -170,7 +172,7 @@ class MeshEntry(Struct):
         if self.phase in _LOADING:
             return [m.LoadMesh(self.stored.id)]
         if self.phase is MeshPhase.DELETING:
-            return [m.ForgetMesh(self.stored.id, self.ended, self.dormancy)]
+            return [m.ForgetMesh(self.stored.id, self.ended, self.dormancy, self.departure.deletes_keys)]
         return []
 
     def add_request(self, request_id: int) -> None:

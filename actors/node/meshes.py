@@ -21,11 +21,12 @@ from actors.runtime.interface import Runtime
 from actors.runtime.wiring import ActorRegistry, Slot
 from smeg import messages as m
 from smeg.commands.meshes import JoinedMesh, LeftMesh
-from smeg.commands.values import MeshName
+from smeg.commands.values import MeshName, problem_row
 from smeg.documents.keys import new_secret
 from smeg.documents.tokens import Token
 from smeg.errors import LocalError, Problem
 from smeg.model.addressing.ipv4 import derived_network
+from smeg.model.membership.departure import Departure
 from smeg.model.membership.startup import Keys
 from smeg.model.storage.damage import StateDamage
 from smeg.model.storage.dormancy import HOUR, Dormancy
@@ -270,7 +271,14 @@ class Meshes(dict[str, MeshEntry]):
             if entry.advance(MeshEvent.RESUME):
                 self.start(entry)
 
-    def end_membership(self, mesh: str, problem: Problem | None, now: float, may_be_undone: bool = False) -> None:
+    def end_membership(
+        self,
+        mesh: str,
+        problem: Problem | None,
+        now: float,
+        may_be_undone: bool = False,
+        departure: Departure | None = None,
+    ) -> None:
         """Stop the mesh, and delete it from disk unless that `may_be_undone`. `problem` is None after a leave."""
         entry = self.get(mesh)
         if entry is None or entry.is_ending:
@@ -281,6 +289,7 @@ class Meshes(dict[str, MeshEntry]):
         entry.advance(MeshEvent.END)
         entry.deadline = now + STOP_TIMEOUT
         entry.problem = problem
+        entry.departure = departure or Departure()
         if problem is not None and entry.is_on_disk:
             entry.ended = EndedMesh(mesh, problem, self._runtime.wall())
             self.show_ended(entry.ended, now)
@@ -343,7 +352,13 @@ class Meshes(dict[str, MeshEntry]):
             return entry.answer_requests(None, entry.problem)
         result: LeftMesh = {"mesh": {"name": name, "id": mesh}, "changed": True}
         if keys_folder:
-            return entry.answer_requests(result | {"keys": keys_folder})
+            result["keys"] = keys_folder
+        if entry.departure.has_resigned:
+            result["role_ended"] = True
+            result["cancelled_tokens"] = list(entry.departure.cancelled_tokens)
+        if entry.departure.still_admin is not None:
+            result["role_ended"] = False
+            result["warnings"] = [problem_row(entry.departure.still_admin)]
         return entry.answer_requests(result)
 
     def act(self, schedule: Schedule) -> list[Outbox]:

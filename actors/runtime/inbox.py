@@ -20,7 +20,8 @@ _MESH_EVENTS = (m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed, m.SleptOrMoved)
 _CONFIG_CHANGES = (m.Reconfigured, m.SelfConfigured, m.InterfaceConfigured, m.HostConfigured, m.ListenAt)
 _STORE_REQUESTS = (m.SaveOwn, m.SaveMesh, m.LoadMesh, m.ForgetMesh, m.SetStateAside)
 _STORE_REPLIES = (m.Loaded, m.Saved, m.SaveFailed, m.MeshLoaded, m.MeshForgotten, m.StateSetAside, m.DiskFailed)
-_REQUESTS_AND_REPLIES = (m.Publish, m.Published, m.CaughtUp, m.Reply, *_STORE_REQUESTS, *_STORE_REPLIES)
+_PUBLISHING = (m.Publish, m.Published, m.ResignationAnswered)
+_REQUESTS_AND_REPLIES = (*_PUBLISHING, m.CaughtUp, m.Reply, *_STORE_REQUESTS, *_STORE_REPLIES)
 _RELAYING = (m.PortOpened, m.EndpointsNeeded, m.EndpointsRead)
 NEVER_DROPPED = _ACTOR_EVENTS + _MESH_EVENTS + _CONFIG_CHANGES + _REQUESTS_AND_REPLIES + _RELAYING
 """These would not be sent again. A user's command may be dropped, because it then times out."""

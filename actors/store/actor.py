@@ -78,6 +78,8 @@ class Disk(Protocol):
     def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> Path | None:
         """Delete a mesh, and save why the membership has `ended`. Returns where its root or admin keys are kept."""
 
+    def delete_signing_keys(self, mesh: str) -> None: ...
+
     def save_dormancy(self, mesh: str, dormancy: Dormancy | None, ended: EndedMesh | None = None) -> None: ...
 
     def set_aside(self) -> Path:
@@ -180,8 +182,8 @@ class StoreActor(Actor[Inbox, Outbox]):
             case m.ForgetMesh(mesh_id, ended, Dormancy() as kept):
                 failures = self._save_dormancy(mesh_id, kept, ended)
                 return [*failures, m.MeshForgotten(mesh_id), *self._keys_without_backup()]
-            case m.ForgetMesh(mesh_id, ended):
-                return [*self._delete_mesh(mesh_id, ended), *self._keys_without_backup()]
+            case m.ForgetMesh():
+                return [*self._delete_mesh(message), *self._keys_without_backup()]
             case m.SetStateAside():
                 return self._set_aside(now)
             case m.SaveHoursAlone(hours):
@@ -319,12 +321,17 @@ class StoreActor(Actor[Inbox, Outbox]):
             past = error.problem
         return [*failures, m.JournalRead(read.mesh, past, read.request)]
 
-    def _delete_mesh(self, mesh: str, ended: EndedMesh | None) -> Iterable[Outbox]:
+    def _delete_mesh(self, request: m.ForgetMesh) -> Iterable[Outbox]:
+        mesh = request.mesh
         self._pending_by_mesh.pop(mesh, None)
+        keys_folder = None
         try:
-            keys_folder = self.disk.forget_mesh(mesh, ended)
+            keys_folder = self.disk.forget_mesh(mesh, request.ended)
+            if request.deletes_signing_keys:
+                self.disk.delete_signing_keys(mesh)
+                keys_folder = None
         except LocalError as error:
-            return [m.DiskFailed(mesh, error.problem), m.MeshForgotten(mesh)]
+            return [m.DiskFailed(mesh, error.problem), m.MeshForgotten(mesh, str(keys_folder or ""))]
         return [m.MeshForgotten(mesh, str(keys_folder or ""))]
 
     def _set_aside(self, now: float) -> Iterable[Outbox]:

@@ -146,6 +146,9 @@ class MemoryDisk:
     def take_problems(self) -> tuple[Problem, ...]:
         return ()
 
+    def delete_signing_keys(self, mesh: str) -> None:
+        """`forget_mesh` keeps none here."""
+
     def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> None:
         if ended is not None:
             self._ended += (ended,)

@@ -9,6 +9,7 @@ from typing import Annotated, NotRequired, TypedDict
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import (
+    CHANGE_TIMEOUT_SECONDS,
     Changed,
     Constraints,
     DnsName,
@@ -141,16 +142,29 @@ JOIN_MESH = Command(
 )  # fmt: skip
 
 
+class LeaveRequest(InMesh):
+    delete_keys: NotRequired[bool]
+    """Also delete the mesh's admin key and root key from this node, even if they are nowhere else. The last admin's
+    role ends only with this."""
+
+
 class LeftMesh(Changed):
     mesh: MeshName
     keys: NotRequired[str]
     """The folder in which the root key and the admin key of the mesh stay, if this node had such a key."""
+    role_ended: NotRequired[bool]
+    """Present if this node was an admin, and other members remain. If it is false, `warnings` says why."""
+    cancelled_tokens: NotRequired[list[str]]
+    """The ids of the tokens that have ended with the role."""
+    warnings: NotRequired[list[ProblemRow]]
 
 
 LEAVE_MESH = Command(
-    "leave-mesh", InMesh, LeftMesh,
-    "Leave a mesh, and remove its interface and keys from this node. Root and admin keys stay on disk.",
+    "leave-mesh", LeaveRequest, LeftMesh,
+    "Leave a mesh, end this node's admin role and tokens, and remove its interface and keys. Root and admin keys stay "
+    "on disk unless `delete_keys` is set.",
     actor="mesh", effect="update", http=Http("DELETE /meshes/{mesh}"),
+    timeout_seconds=CHANGE_TIMEOUT_SECONDS + 15.0,  # An admin also waits for members to adopt its last grants.
 )  # fmt: skip
 
 
@@ -186,6 +200,8 @@ DEVICES_LOST = "devices-lost"
 
 class Losses(TypedDict):
     losses: list[ProblemRow]
+    has_keys: NotRequired[bool]
+    """Without `node`: true if this node has an admin key or the root key."""
 
 
 REMOVAL_LOSSES = Command(

@@ -1,9 +1,12 @@
 """Tests the access that outlasts a membership or a certificate: admin roles, older certificates and second owners."""
 
+from unittest.mock import patch
+
 import pytest
 
 from actors.membership.admission import Admission
 from actors.mesh.admin import evicting
+from actors.mesh.leaving import LeaveCommands
 from smeg.errors import LocalError
 from tests.access.company import Company
 from tests.mesh.worlds import days_pass, only_via
@@ -32,6 +35,12 @@ def with_deputy(hosts, *options):
     return world, *world.hosts
 
 
+def leave_as_admin(host):
+    """As with 2.0.0, the role stays."""
+    with patch.object(LeaveCommands, "_has_role", lambda _: False):
+        host.leave()
+
+
 def concurrently(world, *commands):
     """Each command is a host and its arguments."""
     world.network.blocked = {(one.name, other.name) for one in world.hosts for other in world.hosts if one is not other}
@@ -41,10 +50,11 @@ def concurrently(world, *commands):
     world.run(60)
 
 
-@pytest.mark.parametrize("options", [["--lasts", "1d"], ["--owner", "bob"], ["--owner", "ada", "--lasts", "1d"]])
-def test_an_admin_that_has_left_returns_as_a_guest_only_without_its_role(options):
+@pytest.mark.parametrize("options", [[], ["--owner", "ada"]])
+def test_an_admin_that_has_left_returns_only_without_its_role(options):
     _, admin, laptop = with_deputy(2, "--owner", "ada")
-    laptop.leave()
+    leave_as_admin(laptop)
+    assert "host2 is no longer a member" in admin.cli("status").stdout
     assert "host2 (not a member)" in admin.cli("admin", "list").stdout
     token = admin.does("invite", *options)["token"]
     with pytest.raises(LocalError, match="still an admin") as refusal:
@@ -55,30 +65,90 @@ def test_an_admin_that_has_left_returns_as_a_guest_only_without_its_role(options
 
 
 @pytest.mark.parametrize("options", [[], ["--owner", "ada"]])
-def test_other_tokens_bring_an_admin_back_and_its_role_ends_with_its_owner(options):
+def test_an_admin_that_an_older_peer_has_admitted_again_is_named_and_its_role_ends_with_its_owner(monkeypatch, options):
+    monkeypatch.setattr(Admission, "_check_admin_role", lambda *_: None)
     world, admin, laptop = with_deputy(2, "--owner", "ada")
-    laptop.leave()
+    admin.does("grant", "host2", "--exit")
+    assert "earlier membership" not in admin.cli("status").stdout
+    leave_as_admin(laptop)
     world.hire(laptop, *options)
     laptop.does("invite")
+    assert "host2 is an admin of" in admin.cli("status").stdout
     admin.does("evict-owner", "ada")
     assert admins(admin) == ["host1"]
 
 
-def test_the_founder_keeps_its_role_after_a_leave_like_any_admin():
+def test_a_founder_that_has_left_with_its_role_is_refused_like_any_admin():
     _, founder, deputy = with_deputy(2)
-    founder.leave()
+    leave_as_admin(founder)
     with pytest.raises(LocalError, match="still an admin"):
-        join_at(deputy, founder, deputy.does("invite", "--lasts", "1d")["token"])
-    join_at(deputy, founder, deputy.does("invite")["token"])
+        join_at(deputy, founder, deputy.does("invite")["token"])
     deputy.does("evict", "host1")
     assert admins(deputy) == ["host2"]
+
+
+@pytest.mark.parametrize("is_founder", [False, True])
+def test_a_leave_ends_the_role_and_the_tokens_but_nothing_else_that_the_admin_has_signed(is_founder):
+    world, founder, deputy, nas, late = with_deputy(4)
+    leaver, other = (founder, deputy) if is_founder else (deputy, founder)
+    join_at(leaver, nas, leaver.does("invite", "--uses", "2", "--owner", "ada")["token"])
+    unused = leaver.does("invite")["token"]
+    ids = sorted(row["id"] for row in leaver.does("list-tokens")["tokens"])
+    backup = leaver.disk.copy()
+
+    done = leaver.cli("leave-mesh")
+    assert (done.exit_code, len(ids), ", ".join(ids) in " ".join(done.stderr.split())) == (0, 2, True)
+    world.run(3)
+    assert admins(nas) == [other.name]
+    assert [row["name"] for row in other.does("owners")["owners"][0]["machines"]] == ["host3"]
+    assert other.ports_for(nas.view.address) is not None
+    with pytest.raises(LocalError, match="no longer an admin"):
+        join_at(other, late, unused)
+
+    leaver.restore(backup)
+    assert (admins(leaver), other.ports_for(leaver.view.address) is not None) == ([other.name], True)
+
+
+@pytest.mark.parametrize("leaving", ["leave-mesh", "shutdown"])
+def test_the_next_user_of_an_admins_machine_is_no_admin(leaving):
+    world, admin, laptop = with_deputy(2, "--ephemeral")
+    laptop.leave() if leaving == "leave-mesh" else laptop.shut_down()
+    world.run(3)
+    assert admins(admin) == ["host1"]
+    laptop.reset("host2")
+    world.hire(laptop)
+    assert laptop.refuses("invite")["code"] == "not-an-admin"
+
+
+@pytest.mark.parametrize("fails", ["at once", "after the sync"])
+def test_an_admin_that_leaves_unheard_says_that_its_role_may_stay(monkeypatch, fails):
+    world, founder, deputy = with_deputy(2, "--role", "client")  # The only peer needs a witness, too.
+    resign = LeaveCommands._resign
+
+    def cut():
+        world.network.blocked = {("host1", "host2"), ("host2", "host1")}
+
+    cut() if fails == "at once" else monkeypatch.setattr(LeaveCommands, "_resign", lambda self: cut() or resign(self))
+    done = founder.cli("leave-mesh", "--yes")
+    assert (done.exit_code, founder.view, "no longer an admin" in done.output) == (3, None, False)
+    deputy.does("admin", "remove", " ".join(done.stderr.split()).split("`")[-2].split()[-1])
+    assert admins(deputy) == ["host2"]
+
+
+@pytest.mark.parametrize(("options", "remaining"), [([], ["host1"]), (["--yes"], [])])
+def test_the_last_admins_role_ends_only_with_a_confirmation(options, remaining):
+    world = Company(2)
+    admin, nas = world.hosts
+    world.hire(nas)
+    assert admin.does("leave-mesh", *options)["role_ended"] is not bool(remaining)
+    assert (admins(nas), list(nas.members("demo"))) == (remaining, ["host2"])
 
 
 def test_a_guest_that_an_older_peer_admits_is_reported_and_loses_the_former_owners_role(monkeypatch):
     monkeypatch.setattr(Admission, "_check_admin_role", lambda *_: None)  # As in release 1.8.
     world, admin, laptop, other = with_deputy(3, "--owner", "ada")
     join_at(laptop, other, admin.does("invite")["token"])  # So the laptop receives its earlier certificate again.
-    laptop.leave()
+    leave_as_admin(laptop)
     address = world.hire(laptop, "--owner", "bob", "--lasts", "1d")
     assert "host2 has an expiry" in admin.cli("status").stdout
     assert "host2 (admin role)" in admin.cli("owners").stdout
@@ -102,7 +172,7 @@ def test_an_owner_from_before_the_appointment_has_no_part_in_the_role():
 @pytest.mark.parametrize("command", [["evict", "host2"], ["evict-owner", "ada"], ["admin", "remove", "host2"]])
 def test_an_admin_is_listed_without_any_valid_membership(command):
     _, admin, laptop = with_deputy(2, "--owner", "ada", "--uses", "2")
-    laptop.leave()
+    leave_as_admin(laptop)
     admin.does("cancel-token", admin.does("list-tokens")["tokens"][0]["id"])
     assert absent(admin) == {"host2": "left"}
     admin.does(*command)
@@ -112,7 +182,7 @@ def test_an_admin_is_listed_without_any_valid_membership(command):
 def test_an_admin_of_which_only_the_key_is_left_is_refused_as_a_guest_and_can_be_evicted():
     world, admin, laptop, other = with_deputy(3, "--ephemeral")
     world.hire(other)
-    laptop.leave()
+    leave_as_admin(laptop)
     for _ in range(5):  # Members delete an ephemeral machine after about two days.
         days_pass(world, 1)
         world.run(700)

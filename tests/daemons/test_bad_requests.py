@@ -129,6 +129,15 @@ def set_aside(daemon: Daemon) -> list[Path]:
     return [path.rename(daemon.folder / "moved" / path.name) for path in found]
 
 
+def test_a_confirmed_leave_deletes_the_admin_key_and_the_root_key(daemons: tuple[Daemon, Daemon]) -> None:
+    founder, member = daemons
+    mesh = form_mesh("theirs", founder, member)
+    left = founder.does("leave-mesh", "theirs", "--yes")
+    assert (left["role_ended"], "keys" in left, list((founder.state / "meshes").glob(f"{mesh}*"))) == (True, False, [])
+    assert member.ask("admin-list", mesh="theirs")["admins"] == []
+    member.ask("leave-mesh", mesh="theirs")
+
+
 def test_a_founder_that_leaves_keeps_its_keys_and_they_still_work(
     daemons: tuple[Daemon, Daemon],
 ) -> None:

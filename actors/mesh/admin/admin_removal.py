@@ -1,4 +1,4 @@
-"""Handles `admin remove`, and signs the removal of an admin that is evicted."""
+"""Handles `admin remove`, and signs the removal of an admin that is evicted or leaves."""
 
 from typing import NamedTuple
 
@@ -83,6 +83,28 @@ def role_removals(context: MeshContext, node: NodeKey) -> list[SignedRemoval]:
     return [_sign_removal(context, admin) for admin in newest.values() if admin.key != signer.key]
 
 
+def sign_resignation(context: MeshContext) -> SignedRemoval:
+    """Sign the removal of each admin role of this node."""
+    signing, _ = context.authority.admin()
+    newest = {each.key: each for each in context.inventory.admin_roles[context.directory.own]}
+    documents: tuple[bytes, ...] = ()
+    left_out = 0
+    # A founder that was appointed again has two keys. The one that signs goes last, and retains the other's removal.
+    for admin in sorted(newest.values(), key=lambda each: each.key == signing.key):
+        removal = _sign_removal(context, admin, documents)
+        documents = removal.documents
+        left_out += removal.left_out
+    return SignedRemoval(documents, left_out, own_tokens(context))
+
+
+def own_tokens(context: MeshContext) -> list[str]:
+    """The ids of the valid tokens that end with this node's admin role."""
+    directory = context.directory
+    roles = context.inventory.admin_roles.get(directory.own, ())
+    certificates = {each for role in roles for each in directory.certificates_of(role)}
+    return sorted({token.id for token in issued_under(certificates, _valid_tokens(context))})
+
+
 def _find_admin(directory: MemberDirectory, text: str) -> AdminCertificate:
     """The newest certificate of an admin, found by its node or by a prefix of its key's id."""
     newest_first = directory.admins[::-1]
@@ -108,13 +130,13 @@ class SignedRemoval(NamedTuple):
     """The ids of the admin's tokens that would otherwise work, as far as this node knows them."""
 
 
-def _sign_removal(context: MeshContext, admin: AdminCertificate) -> SignedRemoval:
-    """All that the admin has signed stays valid, except its unused tokens."""
+def _sign_removal(context: MeshContext, admin: AdminCertificate, earlier: tuple[bytes, ...] = ()) -> SignedRemoval:
+    """All that the admin has signed stays valid, except its unused tokens. `earlier` is part of the same change."""
     inventory = context.inventory
     certificates = context.directory.certificates_of(admin)
     in_use = documents_in_use(inventory, context.directory.own, certificates, current_certificates(inventory))
     cancelled = issued_under(certificates, _valid_tokens(context))
-    return _seal(context, admin, in_use, _cancel_retained(context, cancelled, in_use), cancelled)
+    return _seal(context, admin, in_use, (*earlier, *_cancel_retained(context, cancelled, in_use)), cancelled)
 
 
 def _sign_undo(context: MeshContext, guard: UndoGuard) -> SignedRemoval:

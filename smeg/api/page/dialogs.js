@@ -1,5 +1,6 @@
 // The dialogs about whole meshes, and those about the web UI.
 
+import { cancellations, finish } from "./access.js";
 import { meshField, close, field, open, dialogElement } from "./dialog.js";
 import { warnOfLosses } from "./members.js";
 import { h } from "./words.js";
@@ -48,16 +49,17 @@ export function leave(client, world, first, changed) {
       h(
         "p",
         {},
-        `This removes the interface and the keys of the mesh from ${world.ownName}. Root and admin keys stay on disk.`,
+        `This removes the interface and the keys of the mesh from ${world.ownName}. An admin loses its role, and its admin and root keys are deleted.`,
       ),
       meshField(world.meshes, first),
     ],
     "Leave",
     async (values, form) => {
       await warnOfLosses(client, form, "Leave", values.mesh);
-      const left = await client.request("DELETE", `/meshes/${values.mesh}`);
-      close();
-      changed(`${world.ownName} has left the mesh${left.keys ? `. Its admin keys are in ${left.keys}` : ""}`);
+      const left = await client.request("DELETE", `/meshes/${values.mesh}?delete_keys=true`);
+      const keys = left.keys ? `. Its admin keys are in ${left.keys}` : "";
+      const cancelled = cancellations(left.role_ended && left).map((message) => ({ message }));
+      finish(changed, `${world.ownName} has left the mesh${keys}`, [...(left.warnings ?? []), ...cancelled]);
     },
     true,
   );

@@ -7,7 +7,7 @@ import sys
 
 from smeg.cli.membership.removal_warnings import warn_of_losses
 from smeg.cli.output import confirm, sanitise
-from smeg.cli.program import report
+from smeg.cli.program import report, report_with_hint
 from smeg.cli.settings import CliSettings
 from smeg.commands.meshes import LEAVE_MESH, LIST_MESHES, MeshRow
 from smeg.commands.node import STATUS
@@ -46,8 +46,11 @@ def _warn_and_offer_to_leave(settings: CliSettings, mesh: MeshRow, invitation: T
     if is_isolated and sys.stdin.isatty() and sys.stderr.isatty():
         warn_of_losses(settings, mesh["id"], node=None, yes=True)  # Warns if this node is the mesh's last admin.
         if confirm(f"Leave the old mesh {name} ({short_id}) first?"):
-            keys = settings.ask(LEAVE_MESH({"mesh": mesh["id"]})).get("keys")
+            left = settings.ask(LEAVE_MESH({"mesh": mesh["id"]}))
+            keys = left.get("keys")
             keys_note = f"; its keys are kept in {keys}" if keys else ""
             report("done", sanitise(f"left the old mesh {name}{keys_note}"))
+            for warning in left.get("warnings", ()):
+                report_with_hint("warning", warning)
             return
     report("hint", f"if the old mesh is no longer needed, leave it with `smeg-cli leave-mesh {short_id}`")

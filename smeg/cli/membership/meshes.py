@@ -4,14 +4,24 @@ import sys
 
 import click
 
-from smeg.cli.membership.removal_warnings import warn_of_losses, yes_option
-from smeg.cli.output import Cell, Row, labelled_fields, short_id, show_fields, show_rows
+from smeg.cli.membership.removal_warnings import report_cancelled_tokens, warn_and_pause
+from smeg.cli.output import Cell, Row, confirm, labelled_fields, short_id, show_fields, show_rows
 from smeg.cli.parameters import mesh_argument, mesh_or_dormant_argument
-from smeg.cli.program import report, with_settings
+from smeg.cli.program import UNHEALTHY, report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.client.ipv4 import own_ipv4
 from smeg.commands.exits import EXITS, ExitList
-from smeg.commands.meshes import ACCEPT_LOSS, LEAVE_MESH, LIST_MESHES, AcceptedLoss, JoinedMesh, LeftMesh, MeshList
+from smeg.commands.meshes import (
+    ACCEPT_LOSS,
+    LEAVE_MESH,
+    LIST_MESHES,
+    REMOVAL_LOSSES,
+    AcceptedLoss,
+    JoinedMesh,
+    LeaveRequest,
+    LeftMesh,
+    MeshList,
+)
 from smeg.errors import SmegError
 
 
@@ -37,24 +47,45 @@ def show_meshes(result: MeshList) -> None:
 
 @click.command("leave-mesh")
 @mesh_or_dormant_argument
-@yes_option
+@click.option("--yes", is_flag=True, help="Do not ask or pause, and delete the admin key and the root key.")
 @with_settings
-def leave_mesh(settings: CliSettings, mesh: str, yes: bool) -> None:
+def leave_mesh(settings: CliSettings, mesh: str, yes: bool) -> int:
     """Leave MESH and remove its interface from this node.
 
-    The other members are informed, and the keys of this node are deleted. But if this node has the root key or an admin
-    key of the mesh, that key stays on disk, and the command prints where.
+    The other members are informed, and the keys of this node are deleted. An admin's role and tokens end, and the exit
+    status is 3 if no member confirms that. Deleting an admin key or the root key needs a confirmation or --yes. Without
+    it they stay on disk, and the last admin keeps its role.
     """
-    warn_of_losses(settings, mesh, node=None, yes=yes)
-    left = settings.ask(LEAVE_MESH({"mesh": mesh}))
+    request = LeaveRequest(mesh=mesh)
+    if _confirm_leave(settings, mesh, yes):
+        request["delete_keys"] = True
+    left = settings.ask(LEAVE_MESH(request))
     settings.show(left, lambda result: _show_left(mesh, result))
     _warn_of_kill_switch(settings, left)
+    is_undelivered = any(each["code"] == "not-delivered" for each in left.get("warnings", ()))
+    return UNHEALTHY if is_undelivered else 0
+
+
+def _confirm_leave(settings: CliSettings, mesh: str, yes: bool) -> bool:
+    """Report what the mesh would lose. Returns whether to delete admin and root keys. Raises `click.Abort`."""
+    impact = settings.ask(REMOVAL_LOSSES({"mesh": mesh, "node": None}))
+    has_keys = impact.get("has_keys", False)
+    will_ask = has_keys and not yes and settings.can_ask
+    warn_and_pause(impact["losses"], yes or will_ask)
+    if will_ask:
+        return confirm(f"Leave {mesh}, and delete this machine's admin and root keys for it permanently?", abort=True)
+    return has_keys and yes
 
 
 def _show_left(mesh: str, result: LeftMesh) -> None:
     report("done", f"left {mesh}")
+    if result.get("role_ended"):
+        report("done", f"this machine is no longer an admin of {mesh}")
+    report_cancelled_tokens(result.get("cancelled_tokens", ()))
+    for warning in result.get("warnings", ()):
+        report_with_hint("warning", warning)
     if result.get("keys"):
-        report("keys", f"its root and admin keys are still in {result['keys']}; anyone with them controls the mesh")
+        report("keys", f"its root and admin keys are still in {result['keys']}; anyone with them may control the mesh")
 
 
 def _warn_of_kill_switch(settings: CliSettings, left: LeftMesh) -> None:

@@ -21,14 +21,14 @@ yes_option = click.option(
 
 def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool, with_guests: bool = False) -> None:
     """Report what the mesh would lose without `node`, or without this node if `node` is None."""
-    _warn_and_pause(removal_warnings(settings.ask, mesh, node, with_guests), yes)
+    warn_and_pause(removal_warnings(settings.ask, mesh, node, with_guests), yes)
 
 
 def warn_of_lost_devices(warnings: Sequence[ProblemRow], yes: bool = False) -> None:
-    _warn_and_pause([each for each in warnings if each["code"] == DEVICES_LOST], yes)
+    warn_and_pause([each for each in warnings if each["code"] == DEVICES_LOST], yes)
 
 
-def _warn_and_pause(losses: Sequence[ProblemRow], yes: bool) -> None:
+def warn_and_pause(losses: Sequence[ProblemRow], yes: bool) -> None:
     """At a terminal, pause for Ctrl-C. A prompt would hang scripts that run there."""
     for loss in losses:
         report_with_hint("warning", loss)

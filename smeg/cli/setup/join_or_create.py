@@ -155,7 +155,7 @@ def _leave_empty_meshes_of_same_name(settings: CliSettings, token: str) -> list[
         tokens = settings.ask(LIST_TOKENS(reference))["tokens"]
         has_valid_token = any(each["state"] == "valid" and not may_belong_to_code(each) for each in tokens)
         if not has_valid_token and not settings.ask(MEMBERS({"mesh": mesh["id"]}))["statics"]:
-            left.append({"id": mesh["id"], "name": mesh["name"], **settings.ask(LEAVE_MESH(reference))})
+            left.append({"id": mesh["id"], "name": mesh["name"], **settings.ask(LEAVE_MESH({"mesh": mesh["id"]}))})
     return left
 
 

@@ -226,10 +226,21 @@ class MeshFolder:
         if not (self.path / EXPORTED).exists():
             hint = "save it first: `smeg-cli recovery-code`, or `smeg-cli root export FILE`"
             raise LocalError("root-not-exported", "the root key is nowhere else", hint)
+        self._delete_copies(files.ROOT_KEY.name)
+
+    def delete_signing_keys(self) -> None:
+        """After `retire`: delete every copy of the root and admin keys, and the folders that were kept for them."""
+        self._delete_copies(files.ROOT_KEY.name)
+        self._delete_copies(files.ADMIN_KEY.name)
+        for retired in self.path.parent.glob(f"{self.path.name}.left-*"):
+            rmtree(retired)
+            sync_folder(retired.parent)
+
+    def _delete_copies(self, key_file: str) -> None:
         state = self.path.parent.parent
         clear_archives(state)
         # The key may also be staged, damaged, or in a folder of this mesh that was left or set aside.
-        pattern = f"{files.MESHES}/{self.path.name}*/*{files.ROOT_KEY.name}*"
+        pattern = f"{files.MESHES}/{self.path.name}*/*{key_file}*"
         for key in [*state.glob(f"{files.OLD_STATE.name}/{pattern}"), *state.glob(pattern)]:
             key.unlink(missing_ok=True)
             sync_folder(key.parent)

@@ -12,6 +12,10 @@ class Delivery(Struct, frozen=True):
     """The nodes that lose access. They could keep the change to themselves."""
 
 
+RESIGNATION = Delivery("the end of this node's admin role")
+"""Its signer is about to leave, so it needs a witness even if that is the only peer."""
+
+
 class Undelivered(Struct, frozen=True):
     """The places in the replica whose documents no member has confirmed yet. A later version there counts, too."""
 
