@@ -238,11 +238,8 @@ class Model:
         return is_own or any(self.listing(each) in ("shown", "forgotten", "unserved") for each in holders)
 
     def admits(self, token, machine):
-        """An admin could lift an expiry, and would pass its role to another owner."""
-        if machine not in self.admins:
-            return self.is_valid(token)
-        owners = self.nodes[machine].owners | self.admins[machine]
-        return self.is_valid(token) and not token.is_temporary and token.owners <= owners
+        """No token makes an admin."""
+        return self.is_valid(token) and machine not in self.admins
 
     def must_return(self, backup):
         """Whether this backup is sure to undo a leave. An expired machine has no access in either case."""
@@ -257,21 +254,20 @@ class Model:
     # What commands change
 
     def join(self, token, peer, **identity):
-        """A new membership ends the machine's earlier one, but not its role as an admin."""
+        """A new membership ends the machine's earlier one."""
         chain = {("token", token.id), ("admin", token.issuer), ("peer", peer.id), *peer.certificates[-1].relies_on}
         node = Node(tags=token.tags, ends=token.ends, token=token, admitted_by=peer.id, **identity)
         node.certificates = [Certificate(chain)]
         if earlier := self.nodes.get(node.id):
             self.end(earlier)
             self.former_addresses.add(earlier.address)
-        if node.id in self.admins:
-            self.admins[node.id] |= earlier.owners
         self.nodes[node.id] = node
         token.users.append(node.id)
         if len(token.users) == token.uses:
             token.state = "gone"
 
     def leave(self, node):
+        self.remove_admin(node)
         node.state, node.has_device_list = "left", False
 
     def add_device(self, device):
@@ -344,9 +340,6 @@ class Model:
         for each in self.listed():
             if f"user:{owner}" in each.tags:
                 self.evict(each)
-        for id_, earlier_owners in list(self.admins.items()):
-            if f"user:{owner}" in earlier_owners:
-                self.remove_admin(self.nodes[id_])
 
     def remove_admin(self, admin):
         """Its tokens end."""

@@ -154,7 +154,7 @@ def test_a_founder_that_leaves_keeps_its_keys_and_they_still_work(
     assert all(path.stat().st_mode & 0o077 == 0 for path in (kept, *kept.iterdir()))
     assert founder.refuses("members", "ours").code == "unknown-mesh"
 
-    # Neither a restart nor joining again changes the kept keys. A member that gets the admin's key can invite.
+    # Neither a restart nor an attempt to join changes the kept keys. A member that gets the admin's key can invite.
     founder.kill9()
     member.kill9()
     (member.state / "meshes" / mesh / "admin.key").write_bytes(keys["admin.key"])
@@ -164,10 +164,8 @@ def test_a_founder_that_leaves_keeps_its_keys_and_they_still_work(
     wait_for("the mesh is back", lambda: member.meshes()["ours"]["state"] == "active", 10)
     token = member.invite("ours")
     assert read_token(token).mesh == mesh
-    founder.does("join-mesh", "-", input=token)
-    wait_for("it is back", lambda: "founder" in member.members("ours"), 10)
+    assert "still an admin" in founder.refuses("join-mesh", "-", input=token).message
     assert {name: (kept / name).read_bytes() for name in keys} == keys
-    assert "keys" not in founder.does("leave-mesh", "ours")
     assert set_aside(founder) != []
     member.ask("leave-mesh", mesh="ours")
     set_aside(member)
