@@ -26,6 +26,8 @@ from smeg.commands.values import (
 class GuestLimits(TypedDict):
     reach: list[str]
     """The destinations in its owner's reach. Access rules may allow more."""
+    gone_reach: list[str]
+    """Those of them whose machine or person is gone."""
     void_reach: list[str]
     """Those of them whose internet access the rules have ended with `via`."""
     ends: int | None

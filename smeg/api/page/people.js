@@ -91,7 +91,8 @@ function accessLines(person, { access, error }) {
   const line = ({ from, to, services }) =>
     readable(`${services} on ${PLACES[to] ?? to}${from && `, only from ${from}`}`);
   const lines = access.filter((row) => row.owner_id === person.id).map(line);
-  return lines.length ? lines : ["nothing"];
+  const gone = person.gone_reach.map((text) => `${readable(text)} (gone)`);
+  return [...(lines.length ? lines : ["nothing"]), ...gone];
 }
 
 // A tag that only some of her machines have is followed by their names.

@@ -134,7 +134,7 @@ const STATES = [
   ["cannot", "unreachable", "unable to enforce"],
 ];
 
-export function enforcing({ text, members, unproven = [], gone, lost_by: lost }) {
+export function enforcing({ text, members, unproven = [], stale = [], lost_by: lost }) {
   if (text === null) return [];
   const found = STATES.map(([state, colour, words]) => [members.filter((row) => row.state === state), colour, words]);
   const parts = found.filter(([rows]) => rows.length);
@@ -145,8 +145,7 @@ export function enforcing({ text, members, unproven = [], gone, lost_by: lost })
   });
   const notes = [
     lost.length ? `${lost.join(", ")} changed the rules concurrently. That version is not in force.` : "",
-    ...unproven.map((sentence) => `${capitalized(sentence)}.`),
-    gone.length ? `The rules name members that have left: ${gone.join(", ")}.` : "",
+    ...[...unproven, ...stale.map((one) => one.message)].map((sentence) => `${capitalized(sentence)}.`),
   ];
   return [
     h("div", { class: "bar", "aria-hidden": "true" }, bar),

@@ -186,7 +186,7 @@ def _guest_fields(limits: GuestLimits) -> Iterator[tuple[str, str]]:
     # Imported late: only a guest needs it.
     from smeg.cli.reach import reach_text
 
-    reach = reach_text(limits["reach"], limits["void_reach"])
+    reach = reach_text(limits["reach"], limits["void_reach"], limits["gone_reach"])
     by_rules = "what access rules give it"
     yield "guest", f"may reach {reach}, and {by_rules}" if reach else f"may reach only {by_rules}"
     yield "expires", local_time(limits["ends"]) if limits["ends"] else "never"

@@ -17,6 +17,7 @@ from actors.control.reports.routes.exits import advertises_exit
 from actors.control.reports.routes.shares import ipv6_shares
 from actors.control.reports.shared.mesh_view import MeshView
 from actors.control.reports.shared.versions import version_of
+from smeg.acl.bindings import Holders
 from smeg.acl.reach_binding import voided_by_via
 from smeg.commands.members import (
     AbsentMachine,
@@ -49,7 +50,6 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.model.settings.owners import has_owner, owner_of
-from smeg.model.settings.reaches import as_texts
 from smeg.model.settings.tags import tags_of_device
 from smeg.model.tunnels.interface import PeerStats
 from smeg.util.dns_labels import label_or_text
@@ -95,9 +95,14 @@ def _guest_limits(view: MeshView, member: Member) -> GuestLimits | None:
     facts = view.facts
     if member.key not in facts.guest_members:
         return None
-    items = [item for tag in facts.tags_of(member) for item in facts.settings.reaches.get(tag, ())]
-    void = voided_by_via(facts, items)
-    return GuestLimits(reach=as_texts(items), void_reach=void, ends=member.restriction.ends)
+    items = frozenset(item for tag in facts.tags_of(member) for item in facts.settings.reaches.get(tag, ()))
+    holders = Holders(view.inventory(facts.wall))
+    return GuestLimits(
+        reach=holders.reach_texts(items),
+        gone_reach=holders.gone_texts(items),
+        void_reach=voided_by_via(facts, items),
+        ends=member.restriction.ends,
+    )
 
 
 def own_advertisements(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[OwnOffer]:
