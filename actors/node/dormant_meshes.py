@@ -141,7 +141,7 @@ class DormantMeshes:
         if entry.request_id is None:
             self._report_keys(entry, keys_folder)
             return []
-        result: LeftMesh = {"mesh": {"name": entry.name, "id": mesh}, "changed": True}
+        result = LeftMesh(mesh={"name": entry.name, "id": mesh}, changed=True, cancelled_tokens=[], warnings=[])
         return [m.Reply(entry.request_id, (result | {"keys": keys_folder}) if keys_folder else result)]
 
     def replaced(self, mesh: str, keys_folder: str) -> None:

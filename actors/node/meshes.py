@@ -350,12 +350,12 @@ class Meshes(dict[str, MeshEntry]):
             self._problems.add(ADMIN_KEYS_LEFT_BEHIND.problem(message))
         if entry.problem is not None:
             return entry.answer_requests(None, entry.problem)
-        result: LeftMesh = {"mesh": {"name": name, "id": mesh}, "changed": True}
+        tokens = list(entry.departure.cancelled_tokens)
+        result = LeftMesh(mesh={"name": name, "id": mesh}, changed=True, cancelled_tokens=tokens, warnings=[])
         if keys_folder:
             result["keys"] = keys_folder
         if entry.departure.has_resigned:
             result["role_ended"] = True
-            result["cancelled_tokens"] = list(entry.departure.cancelled_tokens)
         if entry.departure.still_admin is not None:
             result["role_ended"] = False
             result["warnings"] = [problem_row(entry.departure.still_admin)]

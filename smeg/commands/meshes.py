@@ -156,9 +156,9 @@ class LeftMesh(Changed):
     """The folder in which the root key and the admin key of the mesh stay, if this node had such a key."""
     role_ended: NotRequired[bool]
     """Present if this node was an admin, and other members remain. If it is false, `warnings` says why."""
-    cancelled_tokens: NotRequired[list[str]]
+    cancelled_tokens: list[str]
     """The ids of the tokens that have ended with the role."""
-    warnings: NotRequired[list[ProblemRow]]
+    warnings: list[ProblemRow]
 
 
 LEAVE_MESH = Command(
