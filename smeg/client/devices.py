@@ -106,8 +106,8 @@ class NewFiles(NewDeviceFields, Delivered):
     spare_file_name: NotRequired[str]
     ends: NotRequired[int | None]
     """When the access ends unless an admin extends it, in seconds since 1970. A permanent device lacks this field."""
-    destinations: NotRequired[list[Destination]]
-    """Only for a guest: what the device may reach in this mesh."""
+    destinations: list[Destination]
+    """What a guest's device may reach in this mesh. Empty for any other device."""
 
 
 class RemovedDevice(DeletedDevice):
@@ -460,6 +460,7 @@ def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) ->
         "file_name": file_name(name),
         "warnings": warnings,
         "remarks": [*warnings, *notes(plan)],
+        "destinations": [],
         "changed": True,
     }
     if "delivered" in added:

@@ -63,7 +63,7 @@ class OwnedReach(TypedDict):
     reach: list[str]
     """All destinations to which this person's guest machines may connect, besides those that rules give them.
     A machine has its present name."""
-    gone: NotRequired[list[str]]
+    gone: list[str]
     """Those of them whose machine or person is gone."""
 
 

@@ -85,9 +85,9 @@ class RulesInForce(TypedDict):
     """Warnings about sources that the rules allow, although their packets can be forged."""
     gone: list[str]
     """Names in the rules whose machine or person is gone."""
-    stale: NotRequired[list[StaleBinding]]
+    stale: list[StaleBinding]
     """Each rule, reach, DNS record and service that is bound to somebody who is gone, or has another name."""
-    rebinding_admins: NotRequired[list[str]]
+    rebinding_admins: list[str]
     """The admins with 2.0.0, whose `rules apply` gives each name to its present holder."""
     lost_by: list[str]
     """The admins who signed the rules in `lost`."""
@@ -212,7 +212,7 @@ class CheckedRules(TypedDict):
     blocks_everything: bool
     moved: list[str]
     """The names that `rebind` gives to another machine or person than in the present rules."""
-    rebindable: NotRequired[list[str]]
+    rebindable: list[str]
     """The names that stay with their holder, although another has them now."""
     changes: list[RulesChange]
     affected: list[NodeName]

@@ -132,7 +132,7 @@ def device(files: NewFiles) -> str:
         *for_both_tunnels,
         *(_steps(system, link, how, main) for system, (link, how) in _APPS.items()),
         *(part for name, text in texts.items() for part in _tunnel(name, text)),
-        *(_h("p", f"You can reach {destination_text(each)}.") for each in files.get("destinations", ())),
+        *(_h("p", f"You can reach {destination_text(each)}.") for each in files["destinations"]),
         _h("p", _AFTER_EXPIRY),
         *(_h("p", f"For your admin: {each}.") for each in files["warnings"]),
         _back(),

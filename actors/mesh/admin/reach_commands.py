@@ -53,7 +53,7 @@ def end_reach(context: MeshContext, arguments: OfOwner) -> Change[ChangedReach]:
     owner = _owner(context, arguments)
     state = context.directory.setting(setting_name(owner.id))
     signed = context.setting_signer.sign_change(state, lambda _: ending_value(state))
-    response = ChangedReach(owner=owner.name, owner_id=owner.id, reach=[], warnings=[], changed=True)
+    response = ChangedReach(owner=owner.name, owner_id=owner.id, reach=[], gone=[], warnings=[], changed=True)
     return Change(documents=signed.documents, response=response, delivery=_delivery(context, owner))
 
 

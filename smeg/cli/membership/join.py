@@ -125,7 +125,10 @@ def _tag_options(tags: Collection[str]) -> list[str]:
 
 
 def _tags_text(tags: list[str]) -> str:
-    return f"the tags {', '.join(tags)}" if tags else "no tags"
+    ordinary = ordinary_tags(tags)
+    text = f"the tags {', '.join(ordinary)}" if ordinary else "no tags"
+    owner = owner_of(tags)
+    return f"the owner {owner.name} and {text}" if owner else text
 
 
 def report_other_expiry(mesh: str, expiry: OtherExpiry | None, ask: Ask) -> None:
