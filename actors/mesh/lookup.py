@@ -221,7 +221,7 @@ def resolved_tags(context: MeshContext, arguments: Mapping[str, Any]) -> frozens
     if earlier := [each for each in namesakes if each != id_ and each.startswith(owners.NAMED)]:
         choices = " or ".join(map(owners.unique_name, earlier))
         hint = f"for that person, give --owner {choices}; otherwise --owner {owners.unique_name(id_)}"
-        raise LocalError("ambiguous-owner", f"an earlier {label} still has a machine or an invitation", hint)
+        raise LocalError("ambiguous-owner", f"another person called {label} has a machine or an invitation", hint)
     if namesakes and id_ not in names_by_id:
         message = f"{names_by_id[namesakes[0]]} is the name of a person who has signed in"
         hint = f"for that person, give --owner {' or '.join(namesakes)}; for somebody else, choose another name"

@@ -10,7 +10,7 @@ from smeg.api.query import evaluate
 from smeg.client import inventories
 from smeg.client.member_query import MAX_EXPRESSION_CHARACTERS
 from smeg.client.member_reports import MemberReport, MemberReports, find_member
-from smeg.client.owners import EvictedOwner, access_of, end_access
+from smeg.client.owners import EvictedOwner, access_to_end, end_access
 from smeg.commands.declaration import Http
 from smeg.commands.members import MEMBERS
 from smeg.commands.values import Constraints, InMesh, NodeRef
@@ -81,5 +81,5 @@ class EvictOwnerRequest(InMesh):
 @operation(router, Http("POST /meshes/{mesh}/owners/{owner}/evictions", status=201))
 def evict_owner(daemon: Daemon, arguments: EvictOwnerRequest) -> EvictedOwner:
     """Cancel one person's tokens, and evict her members and devices. Needs an admin key on this node."""
-    access = access_of(daemon.ask, arguments["mesh"], arguments["owner"])
+    access = access_to_end(daemon.ask, arguments["mesh"], arguments["owner"])
     return end_access(daemon.ask, arguments["mesh"], access, arguments.get("reason", ""))

@@ -21,7 +21,7 @@ from smeg.commands.owners import (
 from smeg.commands.rules import RULES_BRIEF
 from smeg.commands.values import Changed, Delivered, ProblemRow, joint_delivery, problem_row
 from smeg.errors import LocalError, Problem, suppress_codes
-from smeg.model.settings.owners import GUEST, NAMED, SIGNED_IN, WHO_IS_WHO, Owner, is_called, unique_name
+from smeg.model.settings.owners import GUEST, NAMED, SELF, SIGNED_IN, WHO_IS_WHO, Owner, is_called, name_in, unique_name
 from smeg.util.dns_labels import label_or_text
 from smeg.util.replacing import replace
 
@@ -82,6 +82,21 @@ def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
     return OwnerAccess(_only_owner(name, examples), machines, tokens, roles, reaches[0] if reaches else None)
 
 
+def access_to_end(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
+    """Like `access_of`, but also finds a person who has only rules left, which the next of her name would get."""
+    try:
+        return access_of(ask, mesh, owner)
+    except LocalError as error:
+        if error.problem.code != "unknown-owner":
+            raise
+        name = label_or_text(owner.removeprefix("user:"))
+        for id_ in ask(RULES_BRIEF({"mesh": mesh})).get("owner_ids", {}).values():
+            is_named_person = id_.startswith(NAMED) and id_ != SELF
+            if is_named_person and is_called(Owner(id_, name_in(id_)), name):
+                return OwnerAccess(id_, [], [])
+        raise
+
+
 def _of_owner[R: (OwnedMachine, OwnedToken, OwnedRole, OwnedReach)](rows: Iterable[R], name: str) -> list[R]:
     return [row for row in rows if is_called(Owner(row["owner_id"], row["owner"]), name)]
 
@@ -127,11 +142,12 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
     failures = []
     replies: list[Delivered] = []
     ended_reach = []
+    has_ended_name = False
     # This comes first, because nothing would show an interrupted run that it is missing.
     if access.id.startswith(NAMED):
         try:
             with suppress_codes("unknown-command"):  # The daemon still runs 2.0.0.
-                ask(END_OWNER({"mesh": mesh, "owner": access.id}))
+                has_ended_name = ask(END_OWNER({"mesh": mesh, "owner": access.id}))["changed"]
         except LocalError as error:
             failures.append(failure_row("the name", error))
 
@@ -170,7 +186,7 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
         result["warnings"].append(problem_row(error.problem))
     result["warnings"] += map(problem_row, remaining_rules(rules))
 
-    changed = result["changed"] or bool(cancelled or removed or ended_reach)
+    changed = result["changed"] or has_ended_name or bool(cancelled or removed or ended_reach)
     return {
         **result,
         "cancelled_tokens": [each["id"] for each in cancelled],

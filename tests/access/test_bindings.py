@@ -70,7 +70,9 @@ def test_the_next_person_with_a_name_is_another_and_only_json_shows_ids(office):
     admin.does("evict-owner", "alex", "--yes")
     phone = admin.does("device", "add", "tablet", "--public-key", admin.new_key(), "--owner", "alex")["address"]
     assert admin.open_ports(phone, [2]) == set()
-    assert admin.cli("why", "user:alex", "host1", "--port", "2").output.startswith("refused: tablet")
+    refusal = admin.cli("why", "user:alex", "host1", "--port", "2").output
+    assert refusal.startswith("refused: tablet")
+    assert "--rebind user:alex" in refusal
     commands = "owners", "members --all", "device list", "rules status", "rules show", "history", "why user:alex host1"
     assert [each for each in commands if "user--" in admin.cli(*each.split()).output] == []
 
@@ -80,3 +82,14 @@ def test_the_next_person_with_a_name_is_another_and_only_json_shows_ids(office):
     assert admin.open_ports(returned, [2]) == {2}
     assert "alex--person1" in admin.refuses("invite", "--owner", "alex")["hint"]
     assert "user--" not in admin.cli("owners").output
+
+
+def test_a_person_whose_last_machine_was_evicted_can_still_be_evicted(office):
+    admin, _, _ = office
+    admin.does("grant", "host2", "--owner", "alex")
+    admin.does("evict", "host2", "--yes")
+    assert "evict-owner demo alex" in admin.cli("rules", "status").output
+    assert [admin.does("evict-owner", "alex", "--yes")["changed"] for _ in range(2)] == [True, False]
+    phone = admin.does("device", "add", "tablet", "--public-key", admin.new_key(), "--owner", "alex")["address"]
+    assert admin.open_ports(phone, [2]) == set()
+    assert admin.refuses("evict-owner", "alec", "--yes")["code"] == "unknown-owner"

@@ -25,7 +25,7 @@ from smeg.model.membership.annex_table import Annexes
 from smeg.model.membership.name_resolution import ambiguous_name_error, canonical, suggestion
 from smeg.model.membership.published_ports import published_ports
 from smeg.model.settings.enforced_rules import read_report
-from smeg.model.settings.owners import name_in, owner_of
+from smeg.model.settings.owners import SIGNED_IN, WHO_IS_WHO, name_in, owner_of
 from smeg.model.settings.reaches import ReachItem
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.dns_labels import label_or_text
@@ -154,7 +154,10 @@ class ConnectionCheck:
         if rule is not None and not rule.is_default:
             all_lines = LINE_BREAK.split(self._signed.as_written or "")
             lines = all_lines[rule.line - 1 : rule.last]
-        stale = [] if verdict.allowed else [self._stale_binding_note(each.entity) for each in (sender, receiver)]
+        stale: list[str] = []
+        if not verdict.allowed:
+            for side in (sender, receiver):
+                stale += self._stale_binding_note(side.entity), self._namesake_note(side.entity)
         return {
             "from": self._display_name(sender),
             "to": self._display_name(receiver),
@@ -163,7 +166,7 @@ class ConnectionCheck:
             "rule": " ".join(map(str.strip, lines)),
             "services": format_services(intersection(verdict.reached, served)),
             "reason": verdict.reason,
-            "notes": [*map(self._unassigned_note, unassigned), *filter(None, [verdict.note, *stale])],
+            "notes": [*map(self._unassigned_note, unassigned), *filter(None, [verdict.note, *dict.fromkeys(stale)])],
         }
 
     def _unassigned_note(self, name: str) -> str:
@@ -185,6 +188,20 @@ class ConnectionCheck:
             commands.insert(0, f"smeg-cli forget {self._mesh_name} {host.name}")
         run = " and then ".join(f"`{each}`" for each in commands)
         return f"the rules refer to an earlier {host.name}; if this one replaces it, run {run} on an admin"
+
+    def _namesake_note(self, host: Entity) -> str:
+        """Explain if the name of this machine's owner is bound to another person."""
+        owner = owner_of(host.tags)
+        if owner is None:
+            return ""
+        name = f"user:{owner.name}"
+        ids = self._signed.names.get(name, ())
+        if not ids or not host.tags.isdisjoint(ids):
+            return ""
+        command = command_to_rebind(self._mesh_name, [name])
+        note = f"{name} in the rules does not mean this {owner.name}; to change that, run `{command}` on an admin"
+        # An account from sign-on has chosen its own name.
+        return f"{note}; {WHO_IS_WHO}" if owner.id.startswith(SIGNED_IN) else note
 
     def _is_offline(self, host: Entity) -> bool:
         """Whether this is an offline member. The set `via` of a member holds just its own key."""

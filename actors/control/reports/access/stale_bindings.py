@@ -19,8 +19,16 @@ def stale_bindings(inventory: Inventory, mesh: str) -> Iterator[StaleBinding]:
             message = f"{binding.name} in the rules is now called {new_name}"
             yield _row(binding, "renamed", message, f"write {new_name} there, with `smeg-cli rules edit {mesh}`")
         elif binding.use is Use.RULES and is_owner_id(holder) and holder != SELF and not holders.has_machine(holder):
-            heir = f"the next `--owner {name_in(holder)}`" if holder.startswith(NAMED) else "only that account"
-            yield _row(binding, "unused", f"{binding.name} in the rules has no machine; it waits for {heir}", "")
+            yield _unused(binding, mesh)
+
+
+def _unused(binding: Binding, mesh: str) -> StaleBinding:
+    message = f"{binding.name} in the rules has no machine; it waits for"
+    if not binding.holder.startswith(NAMED):
+        return _row(binding, "unused", f"{message} only that account", "")
+    name = name_in(binding.holder)
+    hint = f"if that person has left, run `smeg-cli evict-owner {mesh} {name}`"
+    return _row(binding, "unused", f"{message} the next `--owner {name}`", hint)
 
 
 def _gone(binding: Binding, holders: Holders, mesh: str) -> StaleBinding:
