@@ -46,12 +46,12 @@ def denial_of_everything(ask: Ask, path: Trace) -> Problem | None:
     )
 
 
-def denial_of_internet(ask: Ask, mesh: str, name: str, address: str) -> Problem | None:
-    """The problem if the access rules leave a new device without internet, or this node cannot tell."""
+def denial_of_internet(ask: Ask, mesh: str, name: str, address: str, *, is_guest: bool) -> Problem | None:
+    """The problem if the access rules or a reach leave a new device without internet, or this node cannot tell."""
     check = f"check with `smeg-cli why {name} internet`"
     try:
-        has_rules = ask(RULES_BRIEF({"mesh": mesh}))["text"] is not None
-        verdict = _internet_verdict(ask, address) if has_rules else None
+        is_limited = is_guest or ask(RULES_BRIEF({"mesh": mesh}))["text"] is not None
+        verdict = _internet_verdict(ask, address) if is_limited else None
     except SmegError as error:  # No reason to withhold the file.
         message = f"cannot tell whether the access rules allow {name} the internet: {error.problem.message}"
         return Problem(error.problem.code, message, check)
@@ -60,6 +60,8 @@ def denial_of_internet(ask: Ask, mesh: str, name: str, address: str) -> Problem 
         return None
     reason = verdict["reason"] or "no access rule allows it"
     message = f"{name} has no internet while its tunnel is on, because {reason}"
+    if is_guest and verdict["notes"]:  # They say how to widen her reach.
+        return Problem("denied", message, "; ".join(verdict["notes"]))
     return Problem("denied", message, f"change its tags, its peer or the rules, and {check}")
 
 

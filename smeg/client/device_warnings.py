@@ -21,7 +21,9 @@ def private_endpoint_warning(endpoint: Endpoint) -> str:
 
 
 def default_endpoint_warning(device: PreparedDevice, command: str) -> str:
-    """A warning if the device may not reach its default endpoint, else empty. `command` adds it on another peer."""
+    """A warning if the device may not reach its default endpoint, else empty.
+
+    `command` adds it on another peer. Without one, the warning proposes `--peer`."""
     endpoint = parse_endpoint(device["endpoint"])
     peer = device.get("better_peer")  # A publicly reachable peer.
     if not peer:
@@ -30,7 +32,8 @@ def default_endpoint_warning(device: PreparedDevice, command: str) -> str:
         cause = f"the device could connect only from this LAN: this machine knows only a private address ({endpoint})"
     else:
         cause = f"this machine is behind NAT or a firewall, so the device may not reach {endpoint}"
-    return f"{cause}; {peer} accepts incoming connections, so run `{command}` on {peer} instead"
+    remedy = f"run `{command}` on {peer}" if command else f"give `--peer {peer}` on an admin"
+    return f"{cause}; {peer} accepts incoming connections, so {remedy} instead"
 
 
 def endpoint_warnings(plan: FilePlan) -> Iterator[str]:
@@ -53,7 +56,11 @@ def _about_peer(plan: FilePlan, text: str) -> str:
 
 
 def _command_to_add(plan: FilePlan) -> str:
-    """The `device add` command to run on another peer, with the options that do not depend on this peer."""
+    """The `device add` command to run on another peer, with the options that do not depend on this peer.
+
+    Empty for a guest's or a person's device, which would lose its owner and its limits that way."""
+    if plan.is_guest or (plan.request and plan.request.get("owner")):
+        return ""
     expires = plan.request.get("expires") if plan.request else None
     tags = plan.request.get("tags", []) if plan.request else []
 

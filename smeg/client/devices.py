@@ -200,7 +200,7 @@ def new_device(
             _add_destinations(ask, files, plan, checked, {*tags, *later_tags}, arguments["wireguard"])
         gets_internet_by_reach = checked["uses_exit"]  # The reach is signed only after the file is delivered.
         if plan.uses_exit and not gets_internet_by_reach and not later_tags:
-            denial = denial_of_internet(ask, mesh, added["name"], added["address"])
+            denial = denial_of_internet(ask, mesh, added["name"], added["address"], is_guest=plan.is_guest)
             _add_remarks(files, [problem_row(denial)] if denial else [])
         if reach:  # The device's name may have made a destination ambiguous.
             check_newcomer(ask, newcomer)

@@ -50,6 +50,14 @@ def test_the_refusal_proposes_a_device_with_the_same_options(lasts, monkeypatch)
     admin.does(*command, "--public-key", admin.new_key())
 
 
+def test_the_hint_for_a_reach_without_a_guest_works():
+    admin = Company(1).hosts[0]
+    admin.does("grant", admin.add_device("phone"), *PRIYA)
+    hint = admin.refuses("grant", *PRIYA, "--reach", admin.name)["hint"]
+    command = proposed({"hint": hint.partition(", or first")[0].replace("DEST", admin.name)})
+    admin.does(*command, "--public-key", admin.new_key())
+
+
 def test_without_a_public_peer_no_device_is_proposed():
     hint = Company(1).hosts[0].refuses("invite", "--tag", "guest")["hint"]
     assert ("--member" in hint, "device add" in hint) == (True, False)

@@ -41,6 +41,19 @@ def test_a_new_device_that_the_rules_leave_without_internet_is_warned_of(tag, is
     assert "cannot tell" not in str(added["warnings"])
 
 
+def test_a_guests_full_tunnel_without_internet_is_warned_of_in_a_mesh_without_rules():
+    admin = CompanyOfExitUsers(1).hosts[0]
+    admin.does("rules", "remove")
+
+    def warnings(name, *options):
+        added = admin.does("device", "add", name, "--owner", "priya", *options, "--public-key", admin.new_key())
+        return str(added["warnings"])
+
+    assert "grant --owner priya --reach internet" in warnings("phone", "--exit", "--reach", admin.name)
+    admin.does("grant", "--owner", "priya", "--reach", "internet")
+    assert "no internet" not in warnings("tablet", "--exit")
+
+
 def test_an_earlier_reach_of_the_internet_is_shown_as_void():
     admin = Company(1).hosts[0]
     admin.does("invite", "--member", "--owner", "priya", "--reach", "internet", "--reach", admin.name)

@@ -175,6 +175,13 @@ def test_a_node_behind_nat_gives_the_command_for_a_reachable_peer(endpoint):
     assert not list(endpoint_warnings(plan(device, endpoint="home.test")))
 
 
+def test_no_command_is_given_that_would_drop_an_owner_or_a_guests_limits():
+    device = {"better_peer": "cloud"}
+    for limited in (plan(device, owner="priya"), replace(plan(device), is_guest=True)):
+        (warning,) = endpoint_warnings(limited)
+        assert ("`--peer cloud`" in warning, "device add" in warning) == (True, False)
+
+
 @pytest.mark.parametrize("is_remote", [False, True])
 @pytest.mark.parametrize("endpoint", ["198.51.100.9", "203.0.113.7", "home.test"])
 def test_a_file_names_only_the_peer_without_a_remark(endpoint, is_remote):

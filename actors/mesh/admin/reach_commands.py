@@ -33,7 +33,8 @@ def grant_reach(context: MeshContext, arguments: GrantReachRequest) -> Change[Ch
     owner = _owner(context, arguments)
     if not _has_guest(context.inventory, owner.id, context.wall()):
         message = f"{owner.name} has no guest machine or invitation, and a reach applies to nothing else"
-        hint = f"use `smeg-cli invite --owner {owner.name} --reach DEST`, or first `smeg-cli grant NODE --tag {GUEST}`"
+        add_device = f"smeg-cli device add NAME --owner {owner.name} --reach DEST"
+        hint = f"use `{add_device}`, or first `smeg-cli grant NODE --tag {GUEST}`"
         raise LocalError("not-a-guest", message, hint)
     before = current_reach(context, owner.id)
     return _sign(context, owner, widened(context, owner.id, before, arguments["reach"], arguments.get("meshes", {})))
