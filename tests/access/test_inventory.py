@@ -166,7 +166,8 @@ def test_an_owner_from_before_the_appointment_has_no_part_in_the_role():
     laptop.leave()
     world.hire(laptop, "--owner", "bob")
     admin.does("admin", "add", "host2")
-    assert admin.refuses("evict-owner", "ada")["code"] == "unknown-owner"
+    ended = admin.does("evict-owner", "ada")
+    assert (ended["evictions"], ended["removed_admins"]) == ([], [])
 
 
 @pytest.mark.parametrize("command", [["evict", "host2"], ["evict-owner", "ada"], ["admin", "remove", "host2"]])

@@ -70,15 +70,16 @@ def test_why_answers_for_each_machine(admin):
 def test_the_history_names_every_subject_also_after_the_removal(admin):
     admin.does("evict-owner", "ada")
     subjects = {each["subject"] for each in admin.does("history")["entries"]}
-    assert subjects == {admin.name, "invitation for ada", "laptop (ada)", "phone (ada)", "tablet (ada)"}
+    assert subjects == {admin.name, "ada", "invitation for ada", "laptop (ada)", "phone (ada)", "tablet (ada)"}
     text = admin.cli("history").stdout + admin.cli("owners").stdout
     assert f"invited by {admin.name} until" in text
     assert "user--" not in text
 
 
-def test_why_says_that_a_removed_person_has_no_machine(admin):
-    admin.do("rules-apply", text="allow: [{from: user:ada}]")
+def test_why_promises_a_future_machine_only_to_a_person_who_is_not_evicted(admin):
+    admin.do("rules-apply", text="allow: [{from: [user:ada, user:bo]}]")
     admin.does("evict-owner", "ada")
-    said = admin.cli("why", "user:ada", admin.name).output
-    assert "a future machine of user:ada" in said
+    assert "belongs to user:ada" in admin.refuses("why", "user:ada", admin.name)["message"]
+    said = admin.cli("why", "user:bo", admin.name).output
+    assert "a future machine of user:bo" in said
     assert ("has no machine now" in said, "user--" in said) == (True, False)
