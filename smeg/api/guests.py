@@ -24,7 +24,7 @@ class IgnoredAnswers(TypedDict):
 
 
 class GuestRequest(InMesh):
-    owner: Annotated[str, Constraints("dns label as typed", low=1, example="priya")]
+    owner: Annotated[str, Constraints("owner", low=1, example="priya")]
     """The guest."""
     reach: Destinations
     """What the guest may reach: `nas` for all ports, `nas:ssh`, `tag:web:80,443` or `192.168.1.0/24:53/udp`."""

@@ -27,6 +27,7 @@ from smeg.documents.profile import MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_DESC
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import parse_mesh_network
 from smeg.model.routes.local_shares import read_network
+from smeg.model.settings.owners import owner_tag
 from smeg.model.settings.tags import MAX_TAGS
 from smeg.util import notation
 from smeg.util.dns_labels import LABEL_RULE
@@ -90,6 +91,14 @@ def _dns_label(text: str, parse: Callable[[str], str] = label) -> str:
         raise ValueError(str(error).replace(f"is {quoted}", f"{quoted} is not {LABEL_RULE}", 1)) from None
 
 
+def _owner(text: str) -> str:
+    try:
+        owner_tag(text)
+    except LocalError as error:
+        raise ValueError(error.problem.message) from None
+    return text
+
+
 def _dns_label_as_typed(text: str) -> str:
     """Validate a name, but keep its original spelling."""
     _dns_label(text)
@@ -132,6 +141,7 @@ _TYPE_BY_FORMAT: Mapping[ValueFormat, Any] = {
     "name or id": Name,
     "dns label": Label,
     "dns label as typed": Annotated[str, FromText(_dns_label_as_typed)],
+    "owner": Annotated[str, FromText(_owner)],
     "alias": Alias,
     "description": Annotated[str, Field(max_length=MAX_DESCRIPTION_BYTES)],
     "service name": Annotated[str, _SERVICE_LIMITS, AfterValidator(_service)],

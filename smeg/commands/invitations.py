@@ -16,7 +16,7 @@ Destinations = Annotated[list[str], Constraints(low=1, high=64, example=["nas:ss
 
 
 class WithOwner(TypedDict):
-    owner: NotRequired[Annotated[str, Constraints("dns label as typed", example="ada")] | None]
+    owner: NotRequired[Annotated[str, Constraints("owner", example="ada")] | None]
     """The person to whom the machine belongs. Access rules name that person's machines as `user:NAME`."""
 
 

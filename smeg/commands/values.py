@@ -19,7 +19,7 @@ CHANGE_TIMEOUT_SECONDS = SYNC_SECONDS + DELIVERY_SECONDS + 10.0
 ValueFormat = Literal[
     "", "unparsed", "duration", "name or id", "dns label", "dns label as typed", "alias", "description", "service name",
     "txt attributes", "tags", "prefixes", "subnet", "ipv4 network", "ipv4 or none", "ip addresses", "token or code",
-    "acl yaml",
+    "acl yaml", "owner",
 ]  # fmt: skip
 """Selects the REST API's parser for a field (`smeg/api/request_types.py`). If it is empty, the field's type decides."""
 

@@ -82,6 +82,15 @@ def test_the_next_person_with_a_name_is_another_and_only_json_shows_ids(office):
     assert admin.open_ports(returned, [2]) == {2}
     assert "alex--person1" in admin.refuses("invite", "--owner", "alex")["hint"]
     assert "user--" not in admin.cli("owners").output
+    assert "--owner alex--person2" in admin.cli("status").output
+
+
+def test_evict_says_that_a_persons_rules_outlast_her_last_machine(office):
+    admin, _, _ = office
+    admin.does("grant", "host2", "--owner", "alex")
+    admin.does("device", "add", "tablet", "--public-key", admin.new_key(), "--owner", "alex")
+    warned = ["evict-owner demo alex" in str(admin.does("evict", each, "--yes")) for each in ("host2", "tablet")]
+    assert warned == [False, True]
 
 
 def test_a_person_whose_last_machine_was_evicted_can_still_be_evicted(office):

@@ -46,12 +46,12 @@ def play_with_guests(seed):
     play(seed, guest_steps.OPENING, guest_steps.WEIGHTS, length=18)
 
 
-@pytest.mark.parametrize("seed", [*OTHER_SEEDS[:8], *long_cases(*OTHER_SEEDS[8:])])
+@pytest.mark.parametrize("seed", [*OTHER_SEEDS[:3], *long_cases(*OTHER_SEEDS[3:])])
 def test_members_allow_exactly_what_the_commands_have_left(seed):
     play(seed, steps.OPENING, steps.WEIGHTS, length=30)
 
 
-@pytest.mark.parametrize("seed", [*GUEST_SEEDS[:4], *long_cases(*GUEST_SEEDS[4:])])
+@pytest.mark.parametrize("seed", [*GUEST_SEEDS[:2], *long_cases(*GUEST_SEEDS[2:])])
 def test_guests_reach_exactly_what_was_named(seed):
     play_with_guests(seed)
 

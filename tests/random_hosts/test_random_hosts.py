@@ -26,7 +26,7 @@ pytestmark = pytest.mark.slow
 SEED = int(os.environ.get("SMEG_HOSTS_SEED") or 1)
 COUNT = int(os.environ.get("SMEG_HOSTS_COUNT") or 30)
 ONLY = [read(text) for text in os.environ.get("SMEG_HOSTS_ONLY", "").split(";") if text.strip()]
-QUICK = 2
+QUICK = 1
 """Combinations that are not marked as `long`."""
 COMBINATIONS = ONLY or [draw(SEED, number) for number in range(COUNT)]
 

@@ -10,6 +10,7 @@ from actors.mesh.admin.name_handovers import name_handovers
 from actors.mesh.directory import MemberDirectory
 from smeg.acl.bindings import Binding, Use, bindings, command_to_rebind, holder_id
 from smeg.commands.values import ProblemRow, problem_row
+from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import Problem
@@ -23,7 +24,7 @@ from smeg.model.routes.advertisement_labels import is_for_routes, originated_net
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.model.settings.dns_records import DnsRecord, full_name
-from smeg.model.settings.owners import name_in, without_owner
+from smeg.model.settings.owners import NAMED, name_in, without_owner
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.domains import DEFAULT_ZONE
 from smeg.util.prefixes import not_within
@@ -38,6 +39,7 @@ def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Membe
     references = _StaleReferences(directory, removed)
     found = [*references.subnets(), *references.rules(), *references.reaches(), *references.tags()]
     found += [*references.dns_records(), *references.services()]
+    found += _waiting_rules(directory, {node_id(member.key) for member in removed})
     found += name_handovers(directory, dict.fromkeys(member.key for member in removed))
     return list(map(problem_row, found[:MAX_WARNINGS]))
 
@@ -53,7 +55,26 @@ def stale_device_warnings(directory: MemberDirectory, device: Device) -> list[Pr
         else:
             hint = f"remove it with `smeg-cli rules edit {mesh}`"
             found.append(Problem("stale-rules", f"the access rules still refer to {each.name}", hint))
+    found += _waiting_rules(directory, {str(overlay_address(directory.facts.mesh, device.wireguard))})
     return list(map(problem_row, found))
+
+
+def _waiting_rules(directory: MemberDirectory, leaving: set[str]) -> Iterator[Problem]:
+    """Warn of the people in the rules who lose their last machine. `leaving` has the ids of inventory entries."""
+    settings = directory.facts.settings
+    named = {each.holder for each in bindings(settings) if each.use is Use.RULES and each.holder.startswith(NAMED)}
+    named -= settings.ended_owners
+    if not named:
+        return
+    inventory = directory.inventory
+    losing = {id_ for each in inventory.machines if each.id in leaving for id_ in named & inventory.tags_of(each)}
+    for each in inventory.machines if losing else ():
+        if each.id not in leaving:
+            losing -= inventory.tags_of(each)
+    for name in sorted(map(name_in, losing)):
+        message = f"the rules for user:{name} stay, and apply to the next machine with `--owner {name}`"
+        hint = f"if this person has left, run `smeg-cli evict-owner {directory.mesh_name} {name}`"
+        yield Problem("stale-rules", message, hint)
 
 
 def _stale_reach(mesh: str, binding: Binding, name: str) -> Problem:
