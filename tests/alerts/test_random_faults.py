@@ -119,6 +119,7 @@ def check_each_message(faults):
 
 
 @pytest.mark.parametrize("seed", [0, *long_cases(1, 2)])
+@pytest.mark.long
 def test_the_webhook_hears_every_lasting_outage_once_and_no_other(tmp_path, seed):
     random = Random(seed)
     home = Home(tmp_path, "vps", "nas", "db", "laptop:client", seed=seed)

@@ -45,6 +45,7 @@ def wait_until_it_has_given_way(office, broken, other, code):
     assert "exit-avoided" in codes(office.laptop, "notes")
 
 
+@pytest.mark.long
 def test_an_exit_without_resolver_fails_over_and_comes_back(world):
     office, used, other = two_exits(world)
     cut_off(office, used, RESOLVER)

@@ -111,6 +111,7 @@ def home() -> Iterator[Home]:
         yield Home(machines, router)
 
 
+@pytest.mark.long
 def test_in_a_network_with_only_web_ports_the_guide_leads_to_port_443(home: Home) -> None:
     with firewall(home.server, "input", "tcp dport 51800 reject with tcp reset"):
         command = home.invitation()

@@ -33,6 +33,7 @@ def test_a_peer_with_a_phone_publishes_the_new_address_of_its_router() -> None:
         wait_for_value("the published addresses", published, {nat.outside, INSIDE}, 120)
 
 
+@pytest.mark.long
 def test_a_laptop_has_a_direct_path_to_a_bridge_behind_nat_even_after_that_has_moved() -> None:
     with make_world() as world:
         office, hotel = Nat(world, 1), Nat(world, 2)

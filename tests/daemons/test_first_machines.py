@@ -78,6 +78,7 @@ def test_behind_a_home_router_that_forwards_its_ports(world: World) -> None:
     reach_each_other(machines, "one", "two")
 
 
+@pytest.mark.long
 def test_in_clouds_that_translate_addresses_and_with_a_laptop_at_home(world: World) -> None:
     machines = Machines(world)
     _, first, second = recipes("README.md")["Start"]

@@ -51,6 +51,7 @@ def peer_at(node, host_address):
 
 
 @pytest.mark.parametrize("family", [4, 6])
+@pytest.mark.long
 def test_a_direct_path_is_left_before_it_times_out_and_punched_again(family) -> None:
     need("nft")
     ip = "ip" if family == 4 else "ip6"

@@ -27,6 +27,7 @@ flush chain ip filter through
 """
 
 
+@pytest.mark.long
 def test_a_laptop_joins_at_home_and_reaches_the_server_by_udp_wherever_it_goes() -> None:
     with make_world() as world:
         world.wireguard()

@@ -32,6 +32,7 @@ def test_newcomers_that_have_to_wait_long_for_their_documents_take_no_address_of
 
 
 @pytest.mark.parametrize("payloads", [0, 2])
+@pytest.mark.long
 def test_a_newcomer_gets_everything_although_its_peer_dies_halfway(
     payloads: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

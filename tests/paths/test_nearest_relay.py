@@ -109,6 +109,7 @@ def test_the_rtt_is_measured_again_when_the_other_end_changes_its_relay(monkeypa
 
 @pytest.mark.slow
 @pytest.mark.parametrize("size", [2, pytest.param(30, marks=pytest.mark.long)])
+@pytest.mark.long
 def test_clients_relay_in_their_region_also_after_a_failover(size):
     stage = three_regions(size, seed=1)
     names = {host.key: name for name, host in stage.hosts.items()}

@@ -32,6 +32,7 @@ def test_everybody_reaches_everybody_directly_where_the_networks_allow_it(seeds:
 
 
 @pytest.mark.parametrize("seeds", seeds_by_suite(NETWORKS_IN_CI, NETWORKS // 4))
+@pytest.mark.long
 def test_relays_without_net_raw_reach_everybody_too(seeds: Iterable[int], monkeypatch: pytest.MonkeyPatch) -> None:
     decrypting = frozenset[str]()
     decrypt_on(monkeypatch, lambda name: name in decrypting)

@@ -67,6 +67,7 @@ def test_a_client_whose_monitored_peers_are_both_gates_prunes_nobody() -> None:
 
 
 @pytest.mark.parametrize("seed", [0, 3])
+@pytest.mark.long
 def test_an_idle_gate_is_reached_at_once_and_soon_after_its_nat_has_forgotten_the_tunnel(seed: int) -> None:
     stage, pairs = started(seed), [("hub-1", "gate-1")]
     stage.run(900.0)

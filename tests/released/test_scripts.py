@@ -24,7 +24,8 @@ LONG = frozenset({
     "far-away", "state-started-twice", "return-after-a-week", "one-way-partition", "even-split", "flapping-link",
     "rules-in-a-divided-mesh", "bridge-dies-without-a-second", "a-day-of-jobs", "jobs-cut-off",
     "crowded-peer-has-mishaps", "crowded-peers", "slow-relay", "own-dropout", "chain-of-meshes", "lossy-relay",
-    "relay-drops-offloaded", "crowded-peer",
+    "relay-drops-offloaded", "crowded-peer", "roaming-peer", "comings-and-goings", "corrupt-state", "return-too-late",
+    "rules-of-an-evicted-admin", "late-leader", "all-short-of-time", "bad-weather",
 })  # fmt: skip
 """Scripts that take longest or vary another one. `make test-slow` plays the others, with the first seed."""
 MORE = {

@@ -93,6 +93,7 @@ def demo_without_namespaces(temporary: Path, **variables: str) -> subprocess.Com
     )
 
 
+@pytest.mark.long
 def test_the_story_is_run_on_loopback_and_says_that_no_packet_was_sent(tmp_path_factory):
     temporary = tmp_path_factory.mktemp("d")
     done = demo_without_namespaces(temporary)

@@ -57,6 +57,7 @@ expect:
     [(DEATHS, {}), (REFRESH, {"fast_detection": False})],
     ids=["deaths", "refresh-alone"],
 )
+@pytest.mark.long
 def test_all_members_learn_of_each_event_in_time(text: str, settings: dict[str, bool]) -> None:
     script = parse(text, "detection.yaml")
     stage = SimulatedTestbed(script, script.nodes, SEED)

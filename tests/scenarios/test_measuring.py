@@ -17,6 +17,7 @@ from tests.measuring.watching import Prunes
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", ["deaths-among-peers", "deaths-among-clients", "deaths-of-relays"])
+@pytest.mark.long
 def test_deaths_are_known_in_time_although_work_takes_time(part: str) -> None:
     shown = CliRunner().invoke(main, ["--part", part, "--size", "24"], catch_exceptions=False)
     assert "| always: no-live-node-pruned | it held |" in shown.stdout

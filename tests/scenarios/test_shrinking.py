@@ -256,6 +256,7 @@ expect: {eventually: [{known-by-all: power-off, within: 1 s, after: power-off}],
     return path
 
 
+@pytest.mark.long
 def test_a_script_or_a_record_becomes_a_small_script_that_fails_by_itself(tmp_path: Path, file: Path) -> None:
     small, again = tmp_path / "small.yaml", tmp_path / "again.yaml"
     done = scenario("shrink", str(file), "--nodes", "8", "--tries", "40", "--out", str(small))

@@ -29,6 +29,7 @@ def up(host: Host) -> set[str]:
     return {name for name, state in host.members("demo").items() if state == "alive"}
 
 
+@pytest.mark.long
 def test_members_stay_for_years_without_an_admin_and_the_forgotten_end() -> None:
     world = formed_mesh(5, repair_interval=10.0)
     admin, forgotten, *living = world.hosts

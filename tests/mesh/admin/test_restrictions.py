@@ -189,6 +189,7 @@ def test_a_revocation_binds_while_its_holder_is_off_and_only_a_grant_lifts_it():
     assert after["ends"] == ends
 
 
+@pytest.mark.long
 def test_members_that_adopt_no_certificates_cannot_block_revocations():
     world = quick_mesh(1, 11)
     admin, *others = world.hosts
