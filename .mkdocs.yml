@@ -32,6 +32,7 @@ nav:
           - guides/dns.md
           - guides/https.md
           - guides/acls.md
+          - guides/git.md
           - guides/firewall.md
       - Operation:
           - guides/ask-members.md

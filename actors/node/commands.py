@@ -45,6 +45,7 @@ from smeg.commands.meshes import (
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackupWrittenRequest
 from smeg.commands.recovery import RECOVER, RecoverRequest
 from smeg.commands.rules import RULES_APPLY, ApplyRulesRequest
+from smeg.commands.setup import SETUP_PLAN
 from smeg.commands.values import InAnyMesh, InMesh, NoArguments
 from smeg.config.accepted_domains import mesh_zones, parse_domain
 from smeg.documents.tokens import read_token
@@ -206,6 +207,7 @@ def _add_device(context: CommandContext, arguments: AddDeviceRequest) -> list[Ou
 @handles(names.ADD_SERVICE_ADDRESS)
 @handles(names.FORWARD_DOMAIN)
 @handles(names.REMOVE_NAME)
+@handles(SETUP_PLAN)
 def _change_dns_records(context: CommandContext, arguments: InMesh) -> list[Outbox]:
     config = context.factory.config
     zones = tuple(mesh_zones(config, context.meshes.names()))

@@ -4,8 +4,9 @@ An entity is a member, a device or a network. Sets of entities are bitmaps, as i
 that `non-guests` in a rule excludes (`guests.py`).
 """
 
+import sys
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache, partial, reduce
 from operator import or_
 
@@ -17,7 +18,7 @@ from smeg.acl.entities import Entity
 from smeg.acl.exit_access import distinct_exits, keys_of, members_of
 from smeg.acl.guests import NON_GUESTS
 from smeg.acl.parser import ALL, INTERNET
-from smeg.acl.services import EVERYTHING, Services, format_services, union, without
+from smeg.acl.services import EVERYTHING, Services, format_services, intersection, union, without
 from smeg.documents.keys import NodeKey
 from smeg.util.notation import series
 from smeg.util.replacing import replace
@@ -26,6 +27,8 @@ MAX_STEPS = 500_000
 """The budget of comparisons between entity groups and rules. Beyond it, the changes are listed rule by rule."""
 MAX_SHOWN = 4
 """How many names a long list shows before "and N others"."""
+ServedPorts = Mapping[str, tuple[Services, Services]]
+"""By the name of a service, its ports before and after. It has none while it does not exist."""
 _RuleKey = tuple[Bitmap, Bitmap, Services]
 """The sources, the destinations and the services of a rule."""
 _Difference = tuple[Bitmap, Services, Services]
@@ -46,16 +49,39 @@ class Change(Struct, frozen=True):
         return f"{'gained' if self.gains else 'lost'} by {self.sources}: {self.services} on {self.destinations}"
 
 
-def differences(before: EffectiveRules, after: EffectiveRules, entities: Sequence[Entity]) -> list[Change]:
-    """The access that entities gain or lose by new rules, the losses first."""
+def differences(
+    before: EffectiveRules, after: EffectiveRules, entities: Sequence[Entity], served: ServedPorts | None = None
+) -> list[Change]:
+    """The access that entities gain or lose by new rules, and by services that change with them. Losses come first."""
     # The bitmaps can only be compared if both use the same list of entities.
     entities = after.with_networks(before.with_networks(entities))
     old, new = before.access_among(entities), after.access_among(entities)
+    redefined = new.where(lambda entity: entity.is_service and entity.site in served) if served else 0
+    changes = [each for index in indexes(redefined) for each in _service_changes(old, new, index, served or {})]
     if old.uses_via or new.uses_via:
-        changes = [*_changes(old, new, ~new.bitmap(INTERNET)), *_changes_by_exit(old, new)]
+        changes += [*_changes(old, new, ~new.bitmap(INTERNET) & ~redefined), *_changes_by_exit(old, new)]
     else:
-        changes = list(_changes(old, new, new.all_entities))
+        changes += _changes(old, new, new.all_entities & ~redefined)
     return sorted(changes, key=lambda change: (change.gains, str(change)))
+
+
+def _service_changes(before: Access, after: Access, index: int, served: ServedPorts) -> Iterator[Change]:
+    """The changes at a service that is added or removed, or gets other ports."""
+    name = after.entities[index].site
+    old_ports, new_ports = served[name]
+    old_rules, new_rules = list(before.rules_to(index)), list(after.rules_to(index))
+    sources = [rule.sources for rule in (*old_rules, *new_rules)]
+    found: defaultdict[tuple[bool, Services], Bitmap] = defaultdict(int)
+    for group in _partition(reduce(or_, sources, 0), sources, _Budget(sys.maxsize)):
+        old = intersection(_services(old_rules, group), old_ports)
+        new = intersection(_services(new_rules, group), new_ports)
+        found[True, without(new, old)] |= group
+        found[False, without(old, new)] |= group
+
+    describe = describer(after)
+    for (gains, services), group in found.items():
+        if services:
+            yield Change(gains, describe(group, 0), name, format_services(services), _protectors(after, 1 << index))
 
 
 def _changes_by_exit(before: Access, after: Access) -> Iterator[Change]:

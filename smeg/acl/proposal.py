@@ -4,15 +4,19 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 
 from smeg.acl.absent_hosts import with_absent_hosts
+from smeg.acl.differences import ServedPorts
 from smeg.acl.effective_rules import proposed_access
-from smeg.acl.entities import Entity, known_entities
+from smeg.acl.entities import Entity, known_entities, other_entities
 from smeg.acl.parser import canonical_name, read
+from smeg.acl.services import Service, Services, union
 from smeg.acl.signed_rules import CheckedRules, check, check_length, check_size, rules_of
 from smeg.commands.rules import BindingOptions
 from smeg.crdt.inventory import Inventory
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings.service_addresses import ServiceAddress
 
 
 def check_proposal(
@@ -37,6 +41,18 @@ def check_proposal(
     if not checked.mistakes:
         check_size(checked.signed)
     return checked, entities
+
+
+def changed_services(present: MeshFacts, proposed: MeshFacts) -> tuple[ServedPorts, list[Entity]]:
+    """The ports of the services that are added or removed, or get other ports; and the entities of the removed ones."""
+    before, after = present.settings.service_addresses, proposed.settings.service_addresses
+    ports = {name: (_ports(before.get(name)), _ports(after.get(name))) for name in before.keys() | after.keys()}
+    removed = [each for each in other_entities(present) if each.is_service and each.site not in after]
+    return {name: (old, new) for name, (old, new) in ports.items() if old != new}, removed
+
+
+def _ports(service: ServiceAddress | None) -> Services:
+    return union(Service(each.protocol, each.first, each.last) for each in service.ports) if service else ()
 
 
 def _name_to_rebind(text: str, typed: str) -> str:

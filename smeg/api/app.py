@@ -23,6 +23,7 @@ from smeg.api import (
     people,
     profile,
     rules,
+    setup,
     shares,
     v1,
     web,
@@ -38,7 +39,7 @@ from smeg.commands.values import ProblemRow
 WEB_UI_FOLDER = Path(__file__).parent / "page"
 _ROUTE_MODULES = (
     diagnostics, meshes, members, invitations, admins, profile, devices, graph, exits, shares, rules, events, web,
-    people, guests, bridges,
+    people, guests, bridges, setup,
 )  # fmt: skip
 _ERROR_STATUSES = {
     400: "An argument is invalid.",

@@ -62,7 +62,7 @@ def check_rules(daemon: Daemon, arguments: RulesToCheck, request: Request) -> Ch
     check_request = CheckRulesRequest(mesh=arguments["mesh"], text=arguments["text"])
     if rebind := arguments.get("rebind"):
         check_request["rebind"] = rebind
-    checked = daemon.ask(RULES_CHECK({**check_request, **_connection(request)}))
+    checked = daemon.ask(RULES_CHECK({**check_request, **open_connection(request)}))
     return _for_client(checked, request)
 
 
@@ -74,11 +74,11 @@ class PreviewRequest(InMesh):
 @operation(router, Http("GET /meshes/{mesh}/rules/preview"))
 def preview_rules(daemon: Daemon, arguments: PreviewRequest, request: Request) -> CheckedForClient:
     """The access that members would gain or lose if the rules were removed, or their trial were rolled back."""
-    checked = daemon.ask(RULES_PREVIEW({**arguments, **_connection(request)}))
+    checked = daemon.ask(RULES_PREVIEW({**arguments, **open_connection(request)}))
     return _for_client(checked, request)
 
 
-def _connection(request: Request) -> OpenConnection:
+def open_connection(request: Request) -> OpenConnection:
     server, port = request.scope["server"]
     return {"client": request.scope["client"][0], "server": server, "port": port}
 
@@ -177,7 +177,7 @@ class CheckedPreviousRules(TypedDict):
 def previous_rules(daemon: Daemon, arguments: InMesh, request: Request) -> CheckedPreviousRules:
     """The rules that this admin last saw in force before the current ones, and who would lose and gain by them."""
     previous = daemon.ask(PREVIOUS_RULES(arguments))
-    checked = preview_previous(daemon.ask, arguments["mesh"], previous, _connection(request))
+    checked = preview_previous(daemon.ask, arguments["mesh"], previous, open_connection(request))
     return {"text": previous["text"], "replaces": previous["replaces"], "check": _for_client(checked, request)}
 
 

@@ -41,6 +41,7 @@ COMMANDS = {
     ),
     "Access rules (ACL)": (
         CommandEntry("rules", "access.rules", "Manage the access rules (ACL) of a mesh."),
+        CommandEntry("setup", "access.setup_file", "Keep the rules, services and DNS records in one file."),
         CommandEntry("connections", "access.connections", "List who has connected to a machine, and who was denied."),
         CommandEntry("grant", "access.permissions", "Give a member tags or permissions, or set when its access ends."),
         CommandEntry("revoke", "access.permissions", "Revoke tags or permissions of a member."),

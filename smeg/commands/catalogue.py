@@ -25,6 +25,7 @@ from smeg.commands import (
     recovery,
     routes,
     rules,
+    setup,
     shares,
 )
 from smeg.commands.declaration import Command
@@ -48,6 +49,7 @@ _MODULES = (
     bridges,
     names,
     rules,
+    setup,
     connections,
     alerts,
 )

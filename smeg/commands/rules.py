@@ -210,6 +210,8 @@ class CheckedRules(TypedDict):
     warnings: list[RulesMistake]
     """Warnings about names in the rules that match nobody at the moment."""
     blocks_everything: bool
+    is_current: bool
+    """Whether the mesh has exactly these rules already."""
     moved: list[str]
     """The names that `rebind` gives to another machine or person than in the present rules."""
     rebindable: list[str]

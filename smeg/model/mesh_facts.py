@@ -36,11 +36,12 @@ from smeg.model.routes.shares import (
 from smeg.model.routes.site_order import RouterRanks, first_sites, router_ranks
 from smeg.model.routes.sites import Sites
 from smeg.model.service_permissions import ServicePermissions
-from smeg.model.settings.dns_records import RecordTarget, SubnetHost
+from smeg.model.settings.dns_records import DnsRecord, DnsRecords, RecordTarget, SubnetHost
 from smeg.model.settings.member_tags import MemberTags
 from smeg.model.settings.merged_state import NO_CLOCK
 from smeg.model.settings.owners import GUEST
-from smeg.model.settings.settings_in_force import SettingsInForce
+from smeg.model.settings.service_addresses import ServiceAddress
+from smeg.model.settings.settings_in_force import ProposedNames, SettingsInForce
 from smeg.model.settings.tags import NONE, awaits_guest_tag, tags_of_device, tags_of_membership
 from smeg.util.latest_results import LatestResults
 from smeg.util.replacing import replace
@@ -65,6 +66,11 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @classmethod
     def without_documents(cls, mesh: str) -> MeshFacts:
         return cls(SettingsInForce(mesh, {}, NO_CLOCK), Members(), AnnexTable(), 0)
+
+    def with_names(self, records: Mapping[str, DnsRecord], services: Mapping[str, ServiceAddress]) -> MeshFacts:
+        """The facts as they would be with these DNS records and services, for a preview."""
+        proposed = ProposedNames(DnsRecords(records.values()), dict(sorted(services.items())))
+        return replace(self, settings=replace(self.settings, proposed=proposed))
 
     def derive[T](self, function: Callable[[MeshFacts], T]) -> T:
         """The result of `function(self)`, computed once. This is a cached property for the layers above."""

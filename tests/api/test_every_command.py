@@ -30,6 +30,7 @@ OTHER_NAMES = {
     "name decline": "decline_domain", "web list": "web_list", "web remove": "web_remove", "web off": "web_off",
     "ip": "show", "exit list": "exits", "notify add": "notify_add", "notify list": "notify_list",
     "notify off": "notify_off", "bridge on": "bridge_on", "bridge off": "bridge_off", "bridge list": "bridges",
+    "setup show": "setup_show", "setup check": "setup_diff", "setup diff": "setup_diff", "setup apply": "setup_apply",
 }  # fmt: skip
 """The id of the operation for each command, where it differs."""
 TERMINAL = {
@@ -38,7 +39,7 @@ TERMINAL = {
     "root use", "recovery-code", "recover", "completion", "manual", "report", "add", "upgrade", "down",
 }  # fmt: skip
 """The commands without an operation. docs/reference/api.md says why."""
-CHANGE_NOTHING = {"check_configuration", "check_guest", "check_rules", "draft_rules", "ping"}
+CHANGE_NOTHING = {"check_configuration", "check_guest", "check_rules", "draft_rules", "ping", "setup_diff"}
 """Operations that only show something, although their method is not GET."""
 ELSEWHERE = {
     "grant --reach": "the operation grant_reach",
@@ -56,6 +57,7 @@ ELSEWHERE = {
     "web off --port": "an option of smeg-api",
     "web remove --port": "an option of smeg-api",
     "connections --on": "the member in the path",
+    "setup diff --exit-code": "the answer lists the changes",
     "--output": "the client saves the answer",
     "history --export": "the client saves the answer",
     "evict --with-admitted": "the field `with_guests`",

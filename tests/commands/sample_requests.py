@@ -16,6 +16,8 @@ _NEED_ARGUMENTS = (
     "why",
     "evicted",
     "rules-check",
+    "setup-plan",
+    "setup-access",
     "rules-preview",
     "identify",
     "guest-routes",
@@ -70,6 +72,13 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield "exit", {"use": False, "for": 60}
     yield "add-service-address", {"name": "store", "providers": ["two"], "ports": ["8080"], "check": "/healthz"}
     yield "add-name", {"name": "wiki", "target": "two"}
+    plan = {"sections": [], "entries": [], "versions": {}}
+    yield "setup-plan", plan
+    yield (
+        "setup-access",
+        {"services": admin.ask("setup-plan", mesh="home", **plan)["services"], "rules": "keep", "text": ""},
+    )
+    yield "setup-bind", {"bindings": {"two": "a" * 13}}
     yield "forward-domain", {"domain": "office.lan", "target": "two"}
     yield "accept-domain", {"domain": "office.lan"}
     yield "invite", {}

@@ -5,7 +5,7 @@ record or a tombstone. A key is relative to the mesh's zone, or ends in a dot if
 wildcard and final dot, it is the record's `base`. A *site* names a location, and so tells overlapping subnets apart.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_network
 
 from actors.mesh.admin.name_targets import TargetFinder
@@ -31,6 +31,7 @@ from smeg.model.membership.name_resolution import names_of
 from smeg.model.settings import dns_records, service_addresses, split_dns_options
 from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, DnsRecord, DnsRecords, SplitDnsOptions, SubnetHost
 from smeg.model.settings.name_merging import SETTING, RecordWrite, pack
+from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.domains import DEFAULT_ZONE, MAX_DOMAINS, closest
 
 
@@ -46,7 +47,13 @@ class DnsRecordCommands:
     @method_handles(commands.ADD_NAME)
     def add(self, arguments: commands.AddRecordRequest) -> Change[commands.ChangedName]:
         self._context.authority.require_admin()
-        record = self._finder(arguments).address_record(self._parse_key(arguments["name"]), arguments["target"])
+        record = self.checked_record(arguments)
+        documents, response = self._write(record.key, record)
+        response["warnings"] += self.record_warnings(record)
+        return self._with_ended_services(record.key, documents, response)
+
+    def checked_record(self, arguments: commands.AddRecordRequest) -> DnsRecord:
+        record = self._finder(arguments).address_record(self.parse_key(arguments["name"]), arguments["target"])
         is_exact_external = record.is_external and record.is_exact
         if is_exact_external and "." not in record.base:
             raise LocalError("bad-argument", f"{record.key} is a top-level domain", "leave out the dot")
@@ -54,26 +61,30 @@ class DnsRecordCommands:
             message = f"{record.base} is the endpoint of a member, which must resolve without the mesh"
             raise LocalError("name-taken", message, "choose another name")
         self._check_can_add(record, arguments.get("replace", False))
+        return record
 
-        warnings = incomplete_name_warnings(self._context.facts, record, self._directory.mesh_name, self._zone)
-        documents, response = self._write(record.key, record)
-        response["warnings"] += warnings
-        return self._with_ended_services(record.key, documents, response)
+    def record_warnings(self, record: DnsRecord) -> list[str]:
+        return list(incomplete_name_warnings(self._context.facts, record, self._directory.mesh_name, self._zone))
+
+    def checked_service(self, arguments: commands.AddServiceAddressRequest) -> ServiceAddress:
+        service = define_service(self._context, self.parse_key(arguments["name"]), arguments)
+        current = self._context.facts.settings.service_addresses.get(service.name)
+        if current is None:
+            self._check_is_unused(service.record)
+        elif not service.is_defined_like(current) and not arguments.get("replace"):
+            message = f"{self._full_name(service.name)} is already a service, and this would change it"
+            raise LocalError("name-taken", message, "to change it, add --replace").about("replace")
+        self._check_can_add(service.record, arguments.get("replace", False))
+        return service
 
     @method_handles(commands.ADD_SERVICE_ADDRESS)
     def add_service(self, arguments: commands.AddServiceAddressRequest) -> Change[commands.ChangedServiceAddress]:
         """Repeating the command resolves a conflict."""
         self._context.authority.require_admin()
         settings = self._context.facts.settings
-        service = define_service(self._context, self._parse_key(arguments["name"]), arguments)
+        service = self.checked_service(arguments)
         current = settings.service_addresses.get(service.name)
         is_redefined = not service.is_defined_like(current)
-        if current is None:
-            self._check_is_unused(service.record)
-        elif is_redefined and not arguments.get("replace"):
-            message = f"{self._full_name(service.name)} is already a service, and this would change it"
-            raise LocalError("name-taken", message, "to change it, add --replace").about("replace")
-        self._check_can_add(service.record, arguments.get("replace", False))
 
         lost_services = service_addresses.lost_changes(settings.merged_names, settings.service_versions)
         has_conflict = service.name in settings.merged_names.lost | lost_services
@@ -98,12 +109,7 @@ class DnsRecordCommands:
     @method_handles(commands.FORWARD_DOMAIN)
     def forward(self, arguments: commands.ForwardDomainRequest) -> Change[commands.ChangedName]:
         self._context.authority.require_admin()
-        key = self._parse_key(arguments["domain"].strip().removesuffix(".") + ".")
-        if key.startswith(WILDCARD) or not key.endswith("."):
-            message = "only a domain outside the zone of the mesh can be forwarded, and it needs no wildcard"
-            raise LocalError("bad-argument", message, "give a domain such as office.lan")
-        record = self._finder(arguments).split_dns_record(key, arguments["target"], arguments.get("second"))
-        self._check_can_add(record, arguments.get("replace", False))
+        record = self.checked_domain(arguments)
         members = self._directory.all_members()
         documents, response = self._write(record.key, record)
 
@@ -116,10 +122,23 @@ class DnsRecordCommands:
 
         return self._with_ended_services(record.key, documents, response)
 
+    def checked_domain(self, arguments: commands.ForwardDomainRequest) -> DnsRecord:
+        key = self.parse_domain(arguments["domain"])
+        record = self._finder(arguments).split_dns_record(key, arguments["target"], arguments.get("second"))
+        self._check_can_add(record, arguments.get("replace", False))
+        return record
+
+    def parse_domain(self, text: str) -> str:
+        key = self.parse_key(text.strip().removesuffix(".") + ".")
+        if key.startswith(WILDCARD) or not key.endswith("."):
+            message = "only a domain outside the zone of the mesh can be forwarded, and it needs no wildcard"
+            raise LocalError("bad-argument", message, "give a domain such as office.lan")
+        return key
+
     @method_handles(commands.REMOVE_NAME)
     def remove(self, arguments: commands.RecordArguments) -> Change[commands.ChangedName]:
         self._context.authority.require_admin()
-        key = self._parse_key(arguments["name"])
+        key = self.parse_key(arguments["name"])
         writes = self._directory.facts.settings.merged_names.writes
         # A split DNS domain may have a single label, such as `lan`.
         candidates = (key,) if "." in key else (key, f"{key}.")
@@ -145,7 +164,7 @@ class DnsRecordCommands:
         return TargetFinder(self._context, zones, arguments.get("site"))
 
     @about_field("name")
-    def _parse_key(self, text: str) -> str:
+    def parse_key(self, text: str) -> str:
         try:
             return dns_records.key_of(text, (self._directory.mesh_name, self._context.mesh), self._zone)
         except ValueError as error:
@@ -178,11 +197,7 @@ class DnsRecordCommands:
         if current.get(record.key) != record:
             self._check_is_unused(record)
         if record.key not in current:
-            with_new = DnsRecords([*current.values(), record])
-            if len(with_new.by_key) > MAX_NAMES:
-                raise _too_many(f"a mesh can have at most {MAX_NAMES} DNS records")
-            if len(with_new.external_domains()) > MAX_DOMAINS:
-                raise _too_many(f"a mesh can use at most {MAX_DOMAINS} custom domains")
+            _check_counts(DnsRecords([*current.values(), record]))
         elif current[record.key] != record and not may_replace:
             if record.key in self._directory.facts.settings.service_addresses:
                 hint = "choose another name; or add --replace, which ends its failover"
@@ -300,6 +315,21 @@ def members_denied_access(context: MeshContext, server: dns_records.DnsServer) -
         if not all(evaluator.verdict(source, target, port).allowed for port in ports):
             denied.append(entity.name)
     return denied
+
+
+def check_limits(records: Iterable[DnsRecord]) -> None:
+    """Raises `LocalError` if a mesh cannot have all of these."""
+    indexed = DnsRecords(records)
+    _check_counts(indexed)
+    numbered = enumerate(indexed.by_key.items())
+    _pack_within_limit({key: RecordWrite(key, record, (b"", number), number) for number, (key, record) in numbered})
+
+
+def _check_counts(records: DnsRecords) -> None:
+    if len(records.by_key) > MAX_NAMES:
+        raise _too_many(f"a mesh can have at most {MAX_NAMES} DNS records")
+    if len(records.external_domains()) > MAX_DOMAINS:
+        raise _too_many(f"a mesh can use at most {MAX_DOMAINS} custom domains")
 
 
 def _pack_within_limit(writes: Mapping[str, RecordWrite]) -> bytes:

@@ -24,6 +24,14 @@ _HOST_AND_PORT = re.compile(r"(\[.*\]|[^:]*):([^:]*)|(.*)#(.*)")
 _SITES_HINT = "`smeg-cli shares` lists the shared subnets and their sites"
 
 
+def split_port(text: str) -> tuple[str, str | None]:
+    parts = _HOST_AND_PORT.fullmatch(text.strip())
+    if parts is None:
+        return text, None
+    host, port = (each for each in parts.groups() if each is not None)
+    return host, port
+
+
 class TargetFinder:
     """`zones` are the DNS suffixes that are stripped from a target. All methods raise `LocalError`."""
 
@@ -72,10 +80,9 @@ class TargetFinder:
         return DnsRecord(key, first.host, is_forwarded=True, forwarding=options)
 
     def _server(self, text: str) -> DnsServer:
-        parts = _HOST_AND_PORT.fullmatch(text.strip())
-        if parts is None:
+        host, port = split_port(text)
+        if port is None:
             return DnsServer(self._find(text), DNS_PORT)
-        host, port = (each for each in parts.groups() if each is not None)
         if not re.fullmatch("[0-9]{1,5}", port) or not 0 < int(port) <= MAX_PORT:
             raise LocalError("bad-argument", f"{port[:20]!r} is not a port", "write a server such as 192.168.1.1:5353")
         return DnsServer(self._find(host), int(port))

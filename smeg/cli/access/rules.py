@@ -15,11 +15,20 @@ import click
 
 from smeg.cli import output
 from smeg.cli.access.connections import show_breakage
+from smeg.cli.access.reviewed_files import (
+    NO_MESH,
+    file_argument,
+    optional_mesh_argument,
+    read_file,
+    rebind_option,
+    report_valid,
+    show_diagnostics,
+)
 from smeg.cli.access.rules_preview import (
     check_rules,
     confirm_denying_all,
     offer_rollback,
-    show_changes,
+    show_access,
     warn_of_lockout,
     warn_of_unable_members,
 )
@@ -48,12 +57,11 @@ from smeg.commands.rules import (
     EnforcingMember,
     LostRules,
     RulesInForce,
+    RulesMistake,
 )
-from smeg.edges.system.user_files import read_config_text
 from smeg.errors import LocalError
 from smeg.model.settings.owners import name_in
 from smeg.util.notation import first_few
-from smeg.util.text_decoding import UNDECODED
 
 _EXAMPLE = """\
 # Access rules (ACL). Whatever no rule allows is denied; replies always pass.
@@ -74,11 +82,6 @@ _trial_option = click.option(
     "--confirm", "trial", type=Duration(MAX_TRIAL_SECONDS), metavar="TIME",
     help="Roll back after TIME, such as 60s, unless you run `smeg-cli rules confirm`.",
 )  # fmt: skip
-_rebind_option = click.option(
-    "--rebind", multiple=True, metavar="NAME",
-    help="Give NAME in the rules, such as nas or user:ada, to whoever has it now; can be repeated.",
-    callback=lambda _context, _option, names: BindingOptions(rebind=list(names)) if names else BindingOptions(),
-)  # fmt: skip
 
 
 @click.group()
@@ -96,14 +99,16 @@ def rules() -> None:
 
 
 @rules.command()
-@mesh_argument
-@click.argument("file", type=click.Path(allow_dash=True))
-@_rebind_option
+@optional_mesh_argument
+@file_argument
+@rebind_option
 @with_settings
-def check(settings: CliSettings, mesh: str, file: str, rebind: BindingOptions) -> int:
-    """Validate the rules in FILE, without applying them."""
-    result = check_rules(settings, mesh, _read_rules(file), rebind)
-    settings.show(result, lambda _: _show_diagnostics(file, result))
+def check(settings: CliSettings, mesh: str, file: str, rebind: tuple[str, ...]) -> int:
+    """Validate the rules in FILE, without applying them. This also works without a daemon or a mesh."""
+    if mesh == NO_MESH:
+        return _check_without_mesh(settings, file)
+    result = check_rules(settings, mesh, _read_rules(file), _rebinding(rebind))
+    settings.show(result, lambda _: show_diagnostics(file, result["mistakes"], result["warnings"]))
     if result["mistakes"]:
         return UNHEALTHY
     warn_of_lockout(result)
@@ -111,38 +116,53 @@ def check(settings: CliSettings, mesh: str, file: str, rebind: BindingOptions) -
         report("problem", f"{Path(file).name}: {version_conflict}")
         report("hint", "`smeg-cli rules apply` accepts it only with --replace")
         return UNHEALTHY
-    report("done", f"{file} is valid")
+    report_valid(file, mesh)
+    return 0
+
+
+def _check_without_mesh(settings: CliSettings, file: str) -> int:
+    # Imported late: with a daemon, this process evaluates no rules.
+    from smeg.acl.without_mesh import check_without_mesh
+
+    mistakes, warnings = (
+        [RulesMistake(line=line, message=message) for line, message in each]
+        for each in check_without_mesh(_read_rules(file))
+    )
+    settings.show({"mistakes": mistakes, "warnings": warnings}, lambda _: show_diagnostics(file, mistakes, warnings))
+    if mistakes:
+        return UNHEALTHY
+    report_valid(file, NO_MESH)
     return 0
 
 
 @rules.command()
 @mesh_argument
-@click.argument("file", type=click.Path(allow_dash=True))
-@_rebind_option
+@file_argument
+@rebind_option
 @with_settings
-def diff(settings: CliSettings, mesh: str, file: str, rebind: BindingOptions) -> int:
+def diff(settings: CliSettings, mesh: str, file: str, rebind: tuple[str, ...]) -> int:
     """Preview who would lose and gain access with the rules in FILE.
 
     On an admin, it also asks the affected members which connections of the last week would break.
     """
     text = _read_rules(file)
-    result = check_rules(settings, mesh, text, rebind)
+    result = check_rules(settings, mesh, text, _rebinding(rebind))
     if settings.machine_format is None:
         _show_preview(file, result)  # At once, because the members may take a while.
-    broken = breakage(settings.ask, mesh, text, result["affected"], rebind.get("rebind", ()))
+    broken = breakage(settings.ask, mesh, text, result["affected"], rebind)
     settings.show({**result, **broken}, lambda _: show_breakage(broken))
     warn_of_lockout(result)
-    warn_of_unable_members(result)
+    warn_of_unable_members(result["unable"])
     return UNHEALTHY if result["mistakes"] else 0
 
 
 @rules.command()
 @mesh_argument
-@click.argument("file", type=click.Path(allow_dash=True))
+@file_argument
 @_trial_option
 @click.option("--replace", is_flag=True, help="Apply the rules even if another admin has changed the rules meanwhile.")
 @click.option("--yes", is_flag=True, help="Do not ask, even if machines lose access.")
-@_rebind_option
+@rebind_option
 @offline_option
 @with_settings
 def apply(
@@ -152,7 +172,7 @@ def apply(
     trial: int | None,
     replace: bool,
     yes: bool,
-    rebind: BindingOptions,
+    rebind: tuple[str, ...],
     offline: bool,
 ) -> int:
     """Apply the rules in FILE to all members. Run this on an admin.
@@ -161,7 +181,7 @@ def apply(
     for the online members. The exit status is 3 if FILE has errors, or if one of them does not enforce the rules.
     """
     request = ApplyRulesRequest(mesh=mesh, text=_read_rules(file), replace=replace, trial=trial, offline=offline)
-    status = _try_apply(settings, file, {**request, **rebind}, yes)
+    status = _try_apply(settings, file, {**request, **_rebinding(rebind)}, yes)
     return UNHEALTHY if status is None else status
 
 
@@ -175,7 +195,7 @@ def _try_apply(
         settings.show(result, partial(_show_preview, file))
     if result["mistakes"]:
         return None
-    warn_of_unable_members(result)
+    warn_of_unable_members(result["unable"])
 
     if yes:
         warn_of_lockout(result)
@@ -257,10 +277,10 @@ def _show_applied(mesh: str, result: AppliedRules) -> None:
 @rules.command()
 @mesh_argument
 @_trial_option
-@_rebind_option
+@rebind_option
 @offline_option
 @with_settings
-def edit(settings: CliSettings, mesh: str, trial: int | None, rebind: BindingOptions, offline: bool) -> int:
+def edit(settings: CliSettings, mesh: str, trial: int | None, rebind: tuple[str, ...], offline: bool) -> int:
     """Change the rules in your editor, and apply them. Run this on an admin.
 
     Without an editor, write the rules to a file and run `smeg-cli rules apply FILE`.
@@ -281,7 +301,7 @@ def edit(settings: CliSettings, mesh: str, trial: int | None, rebind: BindingOpt
         # With `strict`, the daemon refuses the text after any change since `version`, and not only another admin's.
         arguments = ApplyRulesRequest(mesh=mesh, text=text, version=version, strict=True, trial=trial, offline=offline)
         try:
-            status = _try_apply(settings, name, {**arguments, **rebind}, yes=False)
+            status = _try_apply(settings, name, {**arguments, **_rebinding(rebind)}, yes=False)
         except LocalError, click.Abort:
             report("hint", f"your edits are saved in {name}")
             raise
@@ -492,22 +512,15 @@ def _show_conflict(result: RulesInForce) -> None:
         print_labelled("note", f"{note}; `smeg-cli rules show --lost` prints them", "yellow")
 
 
-def _show_diagnostics(file: str, result: CheckedRules) -> None:
-    for rows, label, colour in ((result["mistakes"], "problem", "red"), (result["warnings"], "warning", "yellow")):
-        for row in rows:
-            print_labelled(label, f"{Path(file).name}:{row['line']}: {row['message']}", colour)
-
-
 def _read_rules(file: str) -> str:
-    """Read a rules file. Invalid UTF-8 is replaced: it is harmless in comments, and the parser reports it elsewhere."""
-    try:
-        return UNDECODED.sub("\N{REPLACEMENT CHARACTER}", read_config_text(file))
-    except LocalError as error:
-        hint = "name a file with rules, or - for standard input"
-        raise LocalError(error.problem.code, error.problem.message, hint) from None
+    return read_file(file, "rules")
+
+
+def _rebinding(names: tuple[str, ...]) -> BindingOptions:
+    return {"rebind": list(names)} if names else {}
 
 
 def _show_preview(file: str, result: CheckedRules) -> None:
-    _show_diagnostics(file, result)
+    show_diagnostics(file, result["mistakes"], result["warnings"])
     if not result["mistakes"]:
-        show_changes(result)
+        show_access(result["changes"], "nothing changes for anybody")

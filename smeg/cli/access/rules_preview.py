@@ -9,7 +9,15 @@ from smeg.cli.output import coloured, sanitise
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.cli.wrapping import wrapped
-from smeg.commands.rules import RULES_CHECK, BindingOptions, CheckedRules, CheckRulesRequest, RulesChange
+from smeg.commands.rules import (
+    RULES_CHECK,
+    BindingOptions,
+    CheckedRules,
+    CheckRulesRequest,
+    EnforcingMember,
+    OpenConnection,
+    RulesChange,
+)
 from smeg.edges.system.processes import ssh_login
 from smeg.errors import LocalError
 
@@ -26,20 +34,23 @@ def check_rules(settings: CliSettings, mesh: str, text: str, options: BindingOpt
         arguments["bindings"] = bindings
     if rebind := options.get("rebind"):
         arguments["rebind"] = rebind
-    if (login := ssh_login()) is not None:
-        arguments |= {"client": str(login.client), "server": str(login.server), "port": login.port}
-    return settings.ask(RULES_CHECK(arguments))
+    return settings.ask(RULES_CHECK({**arguments, **own_connection()}))
 
 
-def show_changes(result: CheckedRules) -> None:
+def own_connection() -> OpenConnection:
+    """The user's ssh session, if there is one."""
+    login = ssh_login()
+    return {"client": str(login.client), "server": str(login.server), "port": login.port} if login else {}
+
+
+def show_access(changes: list[RulesChange], without_changes: str) -> None:
     """Print the changes as sentences on a terminal. In a pipe, each line starts with `lose` or `gain`."""
-    changes = result["changes"]
     losses = [row for row in changes if not row["gained"]]
     gains = [row for row in changes if row["gained"]]
     _show_rows(losses, verb="lose", noun="losses", bullet="- ", colour="red")
     _show_rows(gains, verb="gain", noun="gains", bullet="+ ", colour="green")
     if not changes:
-        click.echo("nothing changes for anybody")
+        click.echo(without_changes)
 
 
 def _show_rows(rows: list[RulesChange], verb: str, noun: str, bullet: str, colour: str) -> None:
@@ -75,8 +86,8 @@ def confirm_denying_all(is_interactive: bool) -> None:
     output.confirm(f"{risk}. Is that intended?", abort=True)
 
 
-def warn_of_unable_members(result: CheckedRules) -> None:
-    for row in result["unable"]:
+def warn_of_unable_members(unable: list[EnforcingMember]) -> None:
+    for row in unable:
         effect = ", so it has no tunnels to non-admins while the mesh has rules" if row["needs_nftables"] else ""
         report("warning", f"{row['name']} cannot enforce rules{effect}: {row['problem']}")
 

@@ -10,7 +10,7 @@ with 2.0.0 divide them in the same way, and would move an entry back.
 """
 
 import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network
@@ -202,6 +202,19 @@ def unpack(value: bytes) -> Entries | None:
         return {(each.key, (each.admin, each.version)): _service_of(each) for each in entries}
     except zlib.error, ValueError:
         return None
+
+
+def encode_proposed(services: Iterable[ServiceAddress]) -> str:
+    """Services that are not signed yet, as text for the control socket."""
+    return pack({(each.name, (b"", 0)): each for each in services}).hex()
+
+
+def decode_proposed(text: str) -> dict[str, ServiceAddress]:
+    """Raises `ValueError`."""
+    entries = unpack(bytes.fromhex(text))
+    if entries is None:
+        raise ValueError("these are no services")
+    return {each.name: each for each in entries.values()}
 
 
 def _service_of(entry: _Entry) -> ServiceAddress:

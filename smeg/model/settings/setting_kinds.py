@@ -31,6 +31,7 @@ from smeg.model.settings import (
     restrictions,
     service_addresses,
     setting_history,
+    setup_names,
     split_dns_options,
     tags,
 )
@@ -211,6 +212,14 @@ KINDS = (
         event="names-changed",
         history=setting_history.split_dns_lines,
         importance=Importance.WHOLE_MESH,
+    ),
+    SettingKind(
+        name=setup_names.SETTING,
+        merge=MergePolicy.ITEM_BY_ITEM,
+        conflict=None,
+        event="names-changed",
+        history=lambda _versions, _name: (),  # It changes no record.
+        importance=Importance.OTHER,
     ),
     *(
         SettingKind(

@@ -37,6 +37,11 @@ from smeg.util.latest_results import LatestResults
 from smeg.util.replacing import replace
 
 
+class ProposedNames(Struct, frozen=True, eq=False):
+    records: DnsRecords
+    services: Mapping[str, ServiceAddress]
+
+
 class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     mesh: str
     documents: Mapping[NodeKey, AdminDocument]
@@ -46,6 +51,8 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     loss: Loss | None = None
     """Set while this node lacks documents that its database has lost."""
     _latest: LatestResults = field(default_factory=LatestResults)
+    proposed: ProposedNames | None = None
+    """Only in a preview, where it takes the place of what admins have signed."""
 
     @cached_property
     def _merged(self) -> MergedSettings:
@@ -107,11 +114,15 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def dns_records(self) -> DnsRecords:
+        if self.proposed:
+            return self.proposed.records
         return name_merging.records_in(self.merged_names.writes.values())
 
     @cached_property
     def service_addresses(self) -> Mapping[str, ServiceAddress]:
         """By name, in alphabetical order."""
+        if self.proposed:
+            return self.proposed.services
         return service_addresses.in_force(self.merged_names, self.service_versions)
 
     @property
