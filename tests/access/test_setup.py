@@ -63,7 +63,7 @@ def random_setup(random):
         for name in random.sample(["lan", "office.lan"], random.randint(0, 2))
     }
     rules = "# a comment\nallow:\n" + "".join(
-        f"  - {{from: {random.choice([*hosts, 'tag:ci', 'user:ada'])}, to: {random.choice(destinations)}, ports: 22}}\n"
+        f"  - {{from: {random.choice([*hosts, 'tag:ci', 'user:ada'])}, to: '{random.choice(destinations)}', ports: 22}}\n"
         for _ in range(3)
     )
     setup = {
@@ -151,7 +151,7 @@ def test_a_service_that_is_added_changed_or_removed_shows_who_gains_and_loses():
 
 def test_a_name_stays_with_its_machine_until_it_is_rebound():
     admin, old, new = company().hosts
-    text = "records: {wiki: host2}\nservices: {git: {servedBy: host2, ports: 22}}"
+    text = "records: {wiki: Host2.demo.smeg}\nservices: {git: {servedBy: host2, ports: 22}}"
     apply(admin, text)
     old.rename("archive")
     new.rename("host2")

@@ -65,6 +65,9 @@ def commands(rules: str) -> list[Command]:
         Command("grant", "m0 --tag web", f"POST {mesh}/grants", {"node": "m1", "tags": ["web"]}),
         Command("invite --reach", "m0:ssh --owner priya --lasts 30d --member", f"POST {mesh}/invites", guest),
         Command("name add", "wiki m0", f"PUT {mesh}/names/docs", {"target": "m1"}),
+        Command("setup show", "", f"GET {mesh}/setup"),
+        Command("setup diff", "setup.yaml", f"POST {mesh}/setup/diff", {"text": "splitDns: {lan: m1}"}),
+        Command("setup apply", "setup.yaml", f"PUT {mesh}/setup", {"text": "splitDns: {lan: m1}"}),
         Command("device add", "phone{n}", f"POST {mesh}/device-files", {"name": "tablet{n}"}),
         Command("evict-owner", "p3 --yes", f"POST {mesh}/owners/p4/evictions", {}),
         Command("status", "", "GET /status"),
@@ -104,6 +107,7 @@ class Admin:
         if done.returncode != 0:
             raise LocalError("command-failed", done.stderr)
         (self._host.folder / "rules.yaml").write_text(company.rules(machines, scale, port=443))
+        (self._host.folder / "setup.yaml").write_text("splitDns: {lan: m0}")
         self.node = Node(self._host, world.wireguard(), heartBeatInterval=None)
         self.node.launch(*self._launcher)
 
@@ -131,6 +135,25 @@ class Admin:
         if done.returncode not in (0, 3):  # 3 is for a problem, such as an offline member.
             raise LocalError("command-failed", done.stderr)
         return self._cpu_seconds() - before
+
+    def time_setup(self) -> Iterator[tuple[str, float]]:
+        """The seconds that a user waits for `setup`, with the whole file and one change. Raises `LocalError`."""
+
+        def timed(*argv: str, input: str | None = None) -> tuple[str, float]:
+            self._await_rest()
+            start = time.monotonic()
+            done = self._run("smeg-cli", "setup", *argv, input=input)
+            if done.returncode not in (0, 3) or "problem:" in done.stdout:
+                raise LocalError("command-failed", done.stdout + done.stderr)
+            return done.stdout, time.monotonic() - start
+
+        self._cli("rules", "apply", "rules.yaml", "--yes")
+        edits = {"a record": ("records: {}", "records: {wiki: m7}"), "a rule": ("[443, icmp]", "[444, icmp]")}
+        for what, edit in edits.items():
+            text, seconds = timed("show")
+            yield f"`setup show` before a change of {what}", seconds
+            for command in (["diff", "-"], ["apply", "-", "--yes"]):
+                yield f"`setup {command[0]}` of {what}", timed(*command, input=text.replace(*edit))[1]
 
     def by_api(self, command: Command) -> float:
         """Raises `LocalError` if the request fails."""
@@ -183,6 +206,13 @@ def measure(machines: int, checkout: Path | None = None) -> Iterator[tuple[str, 
     for size in sizes:
         yield from measure_company(size, 1, checkout)
     yield from measure_company(sizes[-1], 10, checkout)
+
+
+def measure_setup(machines: int) -> Iterator[tuple[str, str]]:
+    with World() as world:
+        admin = Admin(world, SOURCES, machines, scale=1)
+        admin.prepare()
+        yield from ((figure, f"{seconds:.2f} s") for figure, seconds in admin.time_setup())
 
 
 def measure_company(machines: int, scale: int, checkout: Path | None) -> Iterator[tuple[str, str]]:

@@ -157,11 +157,14 @@ class DnsRecordCommands:
         ended = ServiceSigner(self._context).drop_ended(key) if response["changed"] else ()
         return Change(documents=tuple(dict.fromkeys((*documents, *ended))), response=response)
 
-    def _finder(self, arguments: commands.TargetArguments) -> TargetFinder:
+    @property
+    def own_zones(self) -> list[str]:
+        """The suffixes that may follow the name of a member."""
         labels = (self._directory.mesh_name, self._context.mesh)
-        apexes = (self._zone, DEFAULT_ZONE)
-        zones = [f"{label}.{apex}" for label in labels for apex in apexes]
-        return TargetFinder(self._context, zones, arguments.get("site"))
+        return [f"{label}.{apex}" for label in labels for apex in (self._zone, DEFAULT_ZONE)]
+
+    def _finder(self, arguments: commands.TargetArguments) -> TargetFinder:
+        return TargetFinder(self._context, self.own_zones, arguments.get("site"))
 
     @about_field("name")
     def parse_key(self, text: str) -> str:

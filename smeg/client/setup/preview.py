@@ -1,5 +1,6 @@
 """Checks a set-up file, and predicts what applying it would change, and who would gain or lose access."""
 
+import re
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple, TypedDict
 
@@ -103,7 +104,8 @@ def _divide(file: SetupFile, rebind: Sequence[str]) -> tuple[list[str], list[str
     except ValueError as error:
         raise LocalError("bad-argument", f"the name to rebind {error}", "write it as in the file") from None
     in_rules = names & read(file.rules.text).rules.lines.keys() if names else set()
-    in_entries = names & {canonical(each.partition(":")[0]) for entry in file.entries for each in entry["targets"]}
+    targets = (each for entry in file.entries for each in entry["targets"])
+    in_entries = names & {canonical(re.split("[.:#]", each)[0]) for each in targets}  # Without zone and port.
     if unused := min(names - in_rules - in_entries, default=None):
         message = f"cannot rebind {unused}, because this file does not use that name"
         raise LocalError("bad-argument", message, "write it as in the file")

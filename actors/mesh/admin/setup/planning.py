@@ -29,6 +29,7 @@ from smeg.model.membership.name_resolution import canonical, names_of
 from smeg.model.settings.dns_records import MAX_NAMES, DnsRecord, SubnetHost
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.dns_labels import readable
+from smeg.util.domains import without_zone
 
 
 class Planner:
@@ -50,6 +51,7 @@ class Planner:
         self._records = dict(self._settings.dns_records.by_key)
         self._context = context
         self._commands = commands
+        self._zones = commands(context).own_zones
         self._is_foreign = is_foreign
         self._mesh = context.directory.mesh_name
         self._labels = MemberLabels(context, request.get("rebind", ()))
@@ -104,7 +106,7 @@ class Planner:
 
     def _plan_entry(self, key: str, index: int) -> None:
         entry = self._entries[index]
-        labels = [canonical(split_port(each)[0]) for each in entry["targets"]]
+        labels = [self._label_in(each) for each in entry["targets"]]
         wanted: SetupEntry = {**entry, "targets": [self._with_id(each) for each in entry["targets"]]}
         self.warnings += self._explain_labels(labels, index)
 
@@ -156,9 +158,13 @@ class Planner:
             EntryChange(before=before, after=after, resolved=resolved, overwrites=self._is_foreign(key))
         )
 
+    def _label_in(self, target: str) -> str:
+        host, _ = split_port(target)
+        return canonical(without_zone(host, self._zones)).removesuffix(".")
+
     def _with_id(self, target: str) -> str:
-        host, port = split_port(target)
-        label = canonical(host)
+        _, port = split_port(target)
+        label = self._label_in(target)
         is_service = label in self.services and label not in self._labels.bound
         if label not in self._labels.keys or is_service:
             return target
