@@ -15,7 +15,7 @@ import zmq
 
 from actors.control.actor import LOADING_TIMEOUT, VERIFY_TIMEOUT_SECONDS, ControlActor
 from actors.control.edges.slow_queries import MAX_QUEUED, SlowQueries
-from actors.control.reports.access.rules import RulesReport
+from actors.control.reports.access.previews import RulesPreview
 from actors.runtime.address import ActorKind, CurrentMessage
 from actors.runtime.virtual import VirtualRuntime
 from actors.runtime.wiring import ActorRegistry
@@ -227,8 +227,8 @@ def test_status_is_answered_during_a_check_of_rules(
     control: Control, told: SimpleQueue[object], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     may_finish = Event()
-    check = RulesReport.check
-    monkeypatch.setattr(RulesReport, "check", lambda *arguments: may_finish.wait(20) and check(*arguments))
+    check = RulesPreview.check
+    monkeypatch.setattr(RulesPreview, "check", lambda *arguments: may_finish.wait(20) and check(*arguments))
     control.send("rules-check", mesh="home", text="allow: [{from: nobody}]")
 
     with control._client.context.socket(zmq.REQ) as second:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from copy import copy
 
-from actors.control.reports.access.rules import RulesReport
+from actors.control.reports.access.previews import RulesPreview
 from actors.control.reports.shared.mesh_view import MeshView
 from smeg.acl.lockout import Incoming
 from smeg.commands.setup import AccessRequest, SetupAccess
@@ -12,7 +12,7 @@ from smeg.model.settings.service_addresses import decode_proposed
 from smeg.util.replacing import replace
 
 
-def report_with_services(view: MeshView, meshes: Mapping[str, str], wall: int, encoded: str) -> RulesReport:
+def report_with_services(view: MeshView, meshes: Mapping[str, str], wall: int, encoded: str) -> RulesPreview:
     """A report on the mesh as it would be with these services. Raises `LocalError`."""
     settings = view.facts.settings
     settings.check_rules_known(view.name)
@@ -21,14 +21,14 @@ def report_with_services(view: MeshView, meshes: Mapping[str, str], wall: int, e
     except ValueError:
         raise LocalError("bad-argument", "`services` is not from an answer of `setup-plan`") from None
     if services == settings.service_addresses:
-        return RulesReport(view, meshes, wall)
+        return RulesPreview(view, meshes, wall)
     proposed = copy(view)
     assert view.snapshot is not None
     proposed.snapshot = replace(view.snapshot, facts=view.facts.with_names(settings.dns_records.by_key, services))
-    return RulesReport(proposed, meshes, wall, present=view.facts)
+    return RulesPreview(proposed, meshes, wall, present=view.facts)
 
 
-def setup_access(report: RulesReport, request: AccessRequest, connection: Incoming | None) -> SetupAccess:
+def setup_access(report: RulesPreview, request: AccessRequest, connection: Incoming | None) -> SetupAccess:
     if request["rules"] == "keep":
         return {"check": report.preview_unchanged(connection), "changes_rules": False}
     if request["rules"] == "remove":
