@@ -67,7 +67,7 @@ class SetupEntries(TypedDict):
 
 SETUP_ENTRIES = Command(
     "setup-entries", InMesh, SetupEntries, "The DNS records, split DNS domains and services, as in a set-up file.",
-    actor="mesh", access="viewers", requires=("members", "documents"),
+    actor="mesh", requires=("members", "documents"),
 )  # fmt: skip
 
 
@@ -111,7 +111,7 @@ class SetupPlan(TypedDict):
 
 SETUP_PLAN = Command(
     "setup-plan", PlanRequest, SetupPlan, "Validate entries, and list the changes that they need. Nothing is changed.",
-    actor="mesh", access="viewers", requires=("members", "documents", "sync"), timeout_seconds=CHANGE_TIMEOUT_SECONDS,
+    actor="mesh", requires=("members", "documents", "sync"), timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip
 
 

@@ -62,9 +62,9 @@ def random_setup(random):
         name: {"server": random.choice(destinations)} | random.choice([{}, {"second": "host2:5353"}])
         for name in random.sample(["lan", "office.lan"], random.randint(0, 2))
     }
+    sources = [*hosts, "tag:ci", "user:ada"]
     rules = "# a comment\nallow:\n" + "".join(
-        f"  - {{from: {random.choice([*hosts, 'tag:ci', 'user:ada'])}, to: '{random.choice(destinations)}', ports: 22}}\n"
-        for _ in range(3)
+        f"  - {{from: {random.choice(sources)}, to: '{random.choice(destinations)}', ports: 22}}\n" for _ in range(3)
     )
     setup = {
         "rules": random.choice([rules, rules, "none"]),

@@ -46,6 +46,7 @@ from smeg.model.process_usage import ProcessUsage
 from smeg.model.routes import advertisement_labels, exit_chains, lan_addresses, shares, withheld_offers
 from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.settings import enforced_rules
+from smeg.model.settings.service_addresses import encode_proposed
 from smeg.util.replacing import replace
 from smeg.wire.payloads import PayloadKind, pack
 from tests.helpers.builders import secret
@@ -57,6 +58,7 @@ RULES = "allow: [{from: all, ports: 22}]"
 _ARGUMENTS = {"mesh": MESH, "text": RULES, "destination": "phone", "source": "host1", "port": "22"}
 """Enough for most commands that show something."""
 _OWN_ARGUMENTS = {
+    "setup-access": {"port": 22, "services": encode_proposed(()), "rules": "replace"},
     "rules-check": {"port": 22},
     "rules-preview": {"port": 22, "change": "remove"},
     "judge-connections": {"rows": [], "incomplete": ["192.168.1.5"]},

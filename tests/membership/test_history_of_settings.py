@@ -49,6 +49,7 @@ def exported(tmp_path_factory: pytest.TempPathFactory) -> tuple[Mapping[str, Any
         (first, "grant", {"node": "host3", "revoke": True, "exit": True, "prefixes": ["::/0"]}),
         (first, "grant", {"node": "host3", "owner": "priya", "tags": ["guest"]}),
         (first, "grant-reach", {"owner": "priya", "reach": ["host2:ssh"]}),
+        (second, "end-owner", {"owner": "alex"}),
     ):
         world.run(2.0)
         admin.do(command, **arguments)
@@ -80,6 +81,7 @@ def test_each_change_has_one_line_with_its_signer(exported: tuple[Mapping[str, A
         ("limit-changed", "host3", "host1", "no end, no exit node, no subnets"),
         ("tags-changed", "host3", "host1", "tags: guest, prod, user--priya"),
         ("reach-changed", "priya", "host1", "priya: host2:ssh"),
+        ("owner-evicted", "alex", "host2", "alex"),
     ]
     assert {what for what, *_ in lines(history)} == EVENTS, "a kind of setting is not tested"
     assert verify_history(file, None) == ({**history, "documents": []}, 0)

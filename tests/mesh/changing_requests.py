@@ -46,6 +46,8 @@ REQUESTS = {
     "grant-reach": Request("grant-reach", _REACH, ("invite-guest",)),
     "revoke-reach": Request("revoke-reach", _REACH, ("invite-guest", "grant-reach")),
     "end-reach": Request("end-reach", {"owner": "priya"}, ("invite-guest", "grant-reach")),
+    "end-owner": Request("end-owner", {"owner": "user--priya"}),
+    "setup-bind": Request("setup-bind", {"bindings": {"host2": "a" * 13}}),
     "cancel-token": Request("cancel-token", lambda world: {"token": world.token["id"]}),
     "join-mesh": Request("join-mesh", lambda world: {"token": world.token["token"]}),
     "root-forget": Request("root-forget"),
