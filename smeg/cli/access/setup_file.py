@@ -23,7 +23,7 @@ from smeg.cli.settings import CliSettings
 from smeg.client.setup.applying import AppliedSetup, apply_setup, check_can_apply, check_is_harmless
 from smeg.client.setup.preview import SetupChange, SetupDiff, check_without_mesh, preview_setup, subject
 from smeg.client.setup.writing import show_setup
-from smeg.errors import LocalError
+from smeg.errors import LocalError, suppress_codes
 
 _COLOURS = {"add": "green", "change": "yellow", "remove": "red"}
 _PAST_TENSES = {"add": "added", "change": "changed", "remove": "removed"}
@@ -58,14 +58,15 @@ def check(settings: CliSettings, mesh: str, file: str, rebind: tuple[str, ...]) 
     The exit status is 3 if FILE has errors.
     """
     text = read_file(file, "a set-up")
-    if mesh == NO_MESH:
-        result = check_without_mesh(text)
-    else:
-        result = preview_setup(settings.ask, mesh, text, rebind, {}, offline=True).diff
+    in_mesh = None
+    if mesh != NO_MESH:
+        with suppress_codes("no-permission"):  # A user who may only view still gets the other checks.
+            in_mesh = preview_setup(settings.ask, mesh, text, rebind, {}, offline=True).diff
+    result = in_mesh or check_without_mesh(text)
     settings.show(result, lambda _: show_diagnostics(file, result["mistakes"], result["warnings"]))
     if result["mistakes"]:
         return UNHEALTHY
-    report_valid(file, mesh)
+    report_valid(file, mesh if in_mesh else NO_MESH)
     return 0
 
 

@@ -56,12 +56,13 @@ def apply_setup(
     ask(SETUP_BIND({"mesh": mesh, "bindings": plan["bindings"]}))
 
     result = cast("AppliedSetup", {**diff, "changed": bool(diff["changes"]), "notes": []})
+    keeps_rules = all(each["section"] != "rules" for each in diff["changes"])
     for position, change in enumerate(diff["changes"]):
         try:
             if change["section"] == "rules":
                 rules = _sign_rules(ask, mesh, preview, replace=replace, offline=offline)
             else:
-                result["notes"] += _sign_entry(ask, mesh, plan["changes"][position])
+                result["notes"] += _sign_entry(ask, mesh, plan["changes"][position], keeps_rules=keeps_rules)
         except SmegError as error:
             raise _interruption(error.problem, diff["changes"], position) from error
         except KeyboardInterrupt:
@@ -72,21 +73,25 @@ def apply_setup(
     return result
 
 
-def _sign_entry(ask: Ask, mesh: str, change: EntryChange) -> list[str]:
+def _sign_entry(ask: Ask, mesh: str, change: EntryChange, *, keeps_rules: bool) -> list[str]:
     """Returns the command's warnings that the preview lacks."""
     before, entry = change["before"], change["resolved"]
     if entry is None:
         assert before is not None
         name = before["name"] + "." if before["section"] == "splitDns" else before["name"]
         ask(REMOVE_NAME({"mesh": mesh, "name": name}))
-    elif entry["section"] == "services":
+        return []
+    if entry["section"] == "services":
         ask(ADD_SERVICE_ADDRESS(service_request(mesh, entry)))
-    else:
-        is_domain = entry["section"] == "splitDns"
-        added = ask(FORWARD_DOMAIN(domain_request(mesh, entry)) if is_domain else ADD_NAME(record_request(mesh, entry)))
-        if added["domain"] and before is None:
-            return [f"a host resolves {entry['name']} after `smeg-cli name accept {mesh} {added['domain']}`"]
-    return []
+        return []
+
+    is_domain = entry["section"] == "splitDns"
+    added = ask(FORWARD_DOMAIN(domain_request(mesh, entry)) if is_domain else ADD_NAME(record_request(mesh, entry)))
+    # These say whom the present rules keep from the DNS server.
+    notes = list(added["warnings"]) if is_domain and keeps_rules else []
+    if added["domain"] and before is None:
+        notes.append(f"a host resolves {entry['name']} after `smeg-cli name accept {mesh} {added['domain']}`")
+    return notes
 
 
 def _sign_rules(ask: Ask, mesh: str, preview: Preview, *, replace: bool, offline: bool) -> AppliedRules:
