@@ -32,6 +32,7 @@ from actors.control.reports.queries import (
     lacks_members,
     must_wait_for_snapshots,
 )
+from actors.control.reports.routes.operator_limits import check_operator
 from actors.control.reports.status_cache import StatusCache
 from actors.control.stuck_actors import StuckActors
 from actors.runtime.address import ActorKind
@@ -43,7 +44,7 @@ from smeg.commands.catalogue import find
 from smeg.commands.checking import validate_arguments
 from smeg.commands.connections import CONNECTIONS, LogRequest
 from smeg.commands.devices import ASK_PEER
-from smeg.commands.exits import EXIT_CHECK
+from smeg.commands.exits import EXIT_CHECK, EXITS
 from smeg.commands.node import METRICS, DaemonPrivileges, MetricsText
 from smeg.commands.protocol import Command
 from smeg.commands.questions import QUESTIONS
@@ -63,6 +64,7 @@ from smeg.problems.catalogue import is_problem
 from smeg.problems.daemon import ACTOR_STUCK
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.util.default_paths import control_socket
+from smeg.util.replacing import replace
 from smeg.util.schedule import Schedule
 
 REQUESTS_PER_TURN = 64
@@ -238,11 +240,13 @@ class ControlActor(Actor[Inbox, Outbox]):
 
         mesh = arguments.get("mesh", "")
         check_not_paused(self._cache, declared, mesh)
-        may_wait = len(self._awaiting_mesh) < MAX_WAITING and must_wait_for_snapshots(self._cache, declared, mesh)
+        # The limits of an operator depend on the exit nodes and the devices of all meshes.
+        awaited = EXITS if pending.command.operator else declared
+        may_wait = len(self._awaiting_mesh) < MAX_WAITING and must_wait_for_snapshots(self._cache, awaited, mesh)
         if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
             self._awaiting_mesh.append(pending)
             return []
-        if lacks_members(self._cache, declared, mesh):
+        if lacks_members(self._cache, awaited, mesh):
             raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
 
         if declared is METRICS:
@@ -262,9 +266,11 @@ class ControlActor(Actor[Inbox, Outbox]):
         elif declared in QUERIES:
             self._reply(pending.client, QUERIES[declared](query, arguments))
         else:
+            if pending.command.operator and declared is not EXIT_CHECK:
+                check_operator(self._cache.meshes.values(), self._cache.node, self._cache.policy, arguments)
             if validate_against_cache := PRECHECKS.get(declared):
                 validate_against_cache(query, arguments)
-            return self._forward(pending.client, Command(declared.name, arguments), schedule)
+            return self._forward(pending.client, replace(pending.command, arguments=arguments), schedule)
         return []
 
     def _plan_after(self, dry_run: m.DryRunDone, command: Command) -> Mapping[str, object] | Problem:
@@ -303,7 +309,7 @@ class ControlActor(Actor[Inbox, Outbox]):
         if command.name == EXIT_CHECK.name:
             self._exit_checker.check(self.runtime.wall(), lambda answer: self.post(m.Reply(request_id, answer)))
             return []
-        return [m.Request(request_id, command.name, command.arguments)]
+        return [m.Request(request_id, command.name, command.arguments, by_operator=bool(command.operator))]
 
     def _await_reply(self, pending: _Pending, schedule: Schedule) -> int:
         """Returns the request id that the `Reply` must have. Raises `LocalError`."""
@@ -348,15 +354,19 @@ class ControlActor(Actor[Inbox, Outbox]):
     def _log_change(self, pending: _Pending, reply: m.Reply) -> None:
         command = pending.command
         client = pending.client
-        admin = {"by": node_id(client.sender)} if isinstance(client, m.AdminRequest) else {}
+        sender = {"by": node_id(client.sender)} if isinstance(client, m.AdminRequest) else {}
+        if command.operator:
+            sender["operator"] = command.operator
         is_question = command.name == ASK_PEER.name and command.arguments["name"] in QUESTIONS
         if is_question or find(command.name, command.arguments).effect == "read":
             return
         if reply.problem is not None:
             # The arguments of a failed command may be anything, such as a key that was pasted by mistake.
-            self.runtime.log("info", "command failed", command=command.name, code=reply.problem.code, **admin)
+            self.runtime.log("info", "command failed", command=command.name, code=reply.problem.code, **sender)
         elif reply.result and reply.result.get("changed"):
-            self.runtime.log("info", "changed", **change_fields(command.name, command.arguments, reply.result), **admin)
+            self.runtime.log(
+                "info", "changed", **change_fields(command.name, command.arguments, reply.result), **sender
+            )
 
     def _log_event(self, event: Event) -> None:
         fields = {"mesh": event.mesh, "node": event.node, "name": event.name, "code": event.code, "text": event.text}

@@ -1,6 +1,6 @@
 """Handles the `exit` commands, which override at runtime whether this host uses or is an exit node.
 
-They refuse to contradict the configuration keys `exitUse` and `exitOffer`. Only `exit off` always works.
+They refuse to contradict the configuration keys `exitUse` and `exitOffer`. Only root's `exit off` always works.
 `or_direct` turns the kill switch off, and `local_names` allows DNS queries to the LAN.
 The handlers share one signature for `overrides.py`, so all take the Unix time `wall`.
 """
@@ -48,6 +48,22 @@ def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
         return replace(config, exit=replace(config.exit, paused_until=0, turned_off="", pin=pin))
     alternative = "" if config.exit_use == NO_EXIT else f"run `{_equivalent_command(config)}`"
     raise set_in_configuration_error("exitUse", "the exit node of this host", alternative)
+
+
+def limit_to_operator(before: Config, after: Config) -> Config:
+    """The part of a change that an operator may make. Root's flags and exceptions stay, also through `exit off`."""
+    kept = replace(before.exit, use=after.exit.use, node=after.exit.node, paused_until=after.exit.paused_until)
+    return replace(before, exit=kept)
+
+
+def check_open_to_operators(config: Config) -> None:
+    """Raises `LocalError` if only root may switch the exit node."""
+    hint = "run this as root, for example with sudo"
+    if config.exit_use:
+        message = "an operator cannot switch the exit node, because exitUse sets it in the configuration of smeg-node"
+        raise LocalError("no-permission", message, hint)
+    if config.is_damaged(EXIT.name):  # Saving it would hide that root's settings may be lost.
+        raise LocalError("no-permission", f"an operator cannot switch the exit node while {EXIT.name} is damaged", hint)
 
 
 def _equivalent_command(config: Config) -> str:

@@ -67,6 +67,16 @@ def run_override[A: Fields, R: Fields](
     return overridden.without_damage(*_FILES_BY_COMMAND[command]), result
 
 
+def run_operator_override[A: Fields](
+    command: Command[A, Any], config: Config, arguments: A, wall: int
+) -> tuple[Config, Changed]:
+    """Like `run_override`, for an operator's `exit use` or `exit off`."""
+    exit_overrides.check_open_to_operators(config)
+    requested, _ = run_override(command, config, arguments, wall)
+    overridden = exit_overrides.limit_to_operator(config, requested)
+    return overridden, {"changed": overridden != config}
+
+
 def save_overrides(before: Config, after: Config) -> None:
     """Save the overrides that differ between the two configurations, or whose damage has ended. Raises `LocalError`."""
     replaced = {damage.file for damage in before.damaged if not after.is_damaged(damage.file)}

@@ -13,7 +13,7 @@ from actors.node.factory import ActorFactory
 from actors.node.mailbox import Outbox
 from actors.node.meshes import Meshes
 from actors.node.node_problems import NodeProblems
-from actors.node.overrides import run_override, save_overrides
+from actors.node.overrides import run_operator_override, run_override, save_overrides
 from actors.node.supervision import Supervisor
 from actors.runtime.address import ActorKind
 from actors.runtime.interface import Runtime
@@ -69,7 +69,8 @@ class ReloadHandler:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         config = self.factory.config
         command = find(request.command, request.arguments)
-        overridden, result = run_override(command, config, request.arguments, self.runtime.wall())
+        run = run_operator_override if request.by_operator else run_override
+        overridden, result = run(command, config, request.arguments, self.runtime.wall())
         if command is EXIT_USE and request.arguments["use"]:
             self.factory.environment.check_exit_use()
         change = compare(config, overridden)

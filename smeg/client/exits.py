@@ -88,7 +88,8 @@ def use_exit(
 
     test = _wait_until_it_works(ask, seconds)
     after = ask(EXITS({}))
-    in_force = after["exceptions"] if exceptions else []  # The daemon has replaced the names of users with their ids.
+    # The daemon has replaced the names of users with their ids. For an operator, it has kept root's options.
+    in_force = after["exceptions"]
     names = {row["name"] for row in chosen}
     used = names & {row["name"] for row in after["exits"] if row["used"]}
     online = names & {row["name"] for row in after["exits"] if row["state"] != "pruned"}
@@ -96,8 +97,8 @@ def use_exit(
         "exits": sorted(names),
         "used": sorted(used),
         "standby": sorted(online - used),
-        "or_direct": or_direct,
-        "local_names": local_names,
+        "or_direct": or_direct or after["or_direct"],
+        "local_names": local_names or after["local_names"],
         "exceptions": in_force,
         "removed_exceptions": [each for each in exit_list["exceptions"] if each not in in_force],
         "works": test["works"],

@@ -12,9 +12,9 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
-from smeg.edges.control_socket.control_group import VIEWERS
+from smeg.edges.control_socket.control_group import OPERATORS, VIEWERS
 from smeg.edges.disk.files import PRIVATE_FILE, PRIVATE_FOLDER, store_errors, write_file
-from smeg.edges.system.accounts import add_to_group, make_user
+from smeg.edges.system.accounts import add_to_group, listed_users, make_user
 from smeg.edges.system.daemon_user import User, as_user
 from smeg.edges.system.service import API, API_TOKEN_FILE, SSO, api_service, make_api_user, sso_service
 from smeg.edges.system.systemctl import systemctl, systemctl_output
@@ -31,6 +31,8 @@ class SavedServices(Struct, frozen=True):
     """The services that start at boot."""
     viewers: tuple[str, ...] = ()
     """The users from `service allow`."""
+    operators: tuple[str, ...] = ()
+    """The users from `service allow --operator`."""
 
 
 class _TlsFiles(Struct):
@@ -40,14 +42,13 @@ class _TlsFiles(Struct):
 
 def save_services() -> SavedServices:
     """Raises `LocalError`."""
-    viewers: list[str] = []
-    with suppress(KeyError):
-        viewers = grp.getgrnam(VIEWERS).gr_mem
+    viewers = tuple(listed_users(VIEWERS))
+    operators = tuple(listed_users(OPERATORS))
     has_systemd = api_service() is not None
     enabled = (name for name in (API, SSO) if has_systemd and systemctl_output("is-enabled", name) == "enabled")
     sso_settings = _read(SSO_CONFIG_FOLDER / SSO_SETTINGS)
     sso_policy = _read(SSO_CONFIG_FOLDER / SSO_POLICY)
-    return SavedServices(_read(API_TOKEN_FILE), sso_settings, sso_policy, tuple(enabled), tuple(viewers))
+    return SavedServices(_read(API_TOKEN_FILE), sso_settings, sso_policy, tuple(enabled), viewers, operators)
 
 
 def restore_services(saved: SavedServices) -> Iterator[str]:
@@ -63,6 +64,8 @@ def _restore_viewers(saved: SavedServices) -> Iterator[str]:
     for user in saved.viewers:
         try:
             add_to_group(user, VIEWERS)
+            if user in saved.operators:
+                add_to_group(user, OPERATORS)
         except LocalError as error:
             yield f"`service allow`: {error.problem.message}"
 

@@ -55,7 +55,7 @@ class Command[A: Fields, R: Fields]:
         *,
         actor: ActorName,
         effect: Effect = "read",
-        access: Literal["operators", "viewers"] = "operators",
+        access: Literal["full", "operators", "viewers"] = "full",
         requires: tuple[Prerequisite, ...] = (),
         timeout_seconds: float = 0.0,
         selected_by: tuple[str, ...] = (),
@@ -63,6 +63,7 @@ class Command[A: Fields, R: Fields]:
         complete: Callable[[R], None] = lambda answer: None,
     ) -> None:
         """`viewers` have read-only access to the socket, so their commands must not change state or reveal secrets.
+        `operators` are the viewers that may also switch the exit node.
         `timeout_seconds` extends the client's timeout for a slow command. If commands share a name, the presence of a
         `selected_by` argument picks this one. `complete` fills in response fields that the daemon omits."""
         self.name = name

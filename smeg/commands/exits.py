@@ -90,13 +90,13 @@ class UseExitRequest(ExitOptions):
 
 EXIT_USE = Command(
     "exit", UseExitRequest, Changed, "Send the internet traffic of this host through an exit node, or directly.",
-    actor="host", effect="update",
+    actor="host", effect="update", access="operators",
 )  # fmt: skip
 
 PauseExitRequest = TypedDict("PauseExitRequest", {"use": Literal[False], "for": Pause})
 EXIT_PAUSE = Command(
     "exit", PauseExitRequest, Changed, "Pause the use of the exit node, so that traffic leaves directly.",
-    actor="host", effect="create", selected_by=("for",),
+    actor="host", effect="create", access="operators", selected_by=("for",),
 )  # fmt: skip
 
 
@@ -118,4 +118,7 @@ class ExitTest(TypedDict):
     notes: list[ProblemRow]
 
 
-EXIT_CHECK = Command("exit-check", NoArguments, ExitTest, "Test whether the exit node in use works.", actor="control")
+EXIT_CHECK = Command(
+    "exit-check", NoArguments, ExitTest, "Test whether the exit node in use works.",
+    actor="control", access="operators",
+)  # fmt: skip

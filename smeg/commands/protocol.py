@@ -28,6 +28,8 @@ class Command:
 
     name: str
     arguments: Mapping[str, Any] = field(repr=False)
+    operator: str = ""
+    """The sender's user name, if it has only an operator's access. It is from peer credentials, and never sent."""
 
 
 def encode_request(command: Command) -> bytes:

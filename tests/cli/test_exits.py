@@ -104,6 +104,7 @@ def test_use_prints_the_exceptions_in_force_and_those_that_it_has_removed(daemon
     assert "these bypass the exit node: 203.0.113.0/24, user:65534 (nobody)\n" in said
     assert "these no longer bypass the exit node: 192.0.2.0/24\n" in said
     assert "still asks through the exit node" in said
+    in_force["exceptions"] = []
     said = run(daemon, "exit", "use").stderr
     assert "no longer bypass the exit node: 203.0.113.0/24, user:65534" in said
     assert "still asks" not in said

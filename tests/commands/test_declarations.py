@@ -36,7 +36,7 @@ def test_the_actor_that_answers_has_a_function_for_it(command: Command[Any, Any]
 def test_a_command_that_changes_something_says_so_and_is_not_for_viewers(command: Command[Any, Any]) -> None:
     changed = fields_of(command.answer).get("changed")
     assert (changed is not None and changed.is_required) == (command.effect != "read")
-    assert command.access == "operators" or (command.effect, command.actor) == ("read", "control")
+    assert command.access != "viewers" or (command.effect, command.actor) == ("read", "control")
 
 
 def all_fields(hint: Any) -> Iterator[tuple[str, Field]]:

@@ -60,7 +60,7 @@ def test_a_restore_brings_back_every_setting(bed: Bed) -> None:
     form_mesh(one, two)
     one.run("smeg-cli notify add -", stdin=ntfy.url("topic").encode())
     one.run("smeg-cli name add wiki.office.example one; smeg-cli name accept office.example")
-    one.run("smeg-cli share 192.168.77.0/24; smeg-cli grant two --exit; smeg-cli service allow torrent")
+    one.run("smeg-cli share 192.168.77.0/24; smeg-cli grant two --exit; smeg-cli service allow torrent --operator")
     one.run(f"printf 'remoteDevices: false\\npostUp: /bin/true\\n' >>{CONFIG}; smeg-cli reload")
     one.run("smeg-cli service install --api")
     two.eventually("smeg-cli exit offer")
@@ -83,6 +83,7 @@ def test_a_restore_brings_back_every_setting(bed: Bed) -> None:
     spare.eventually("smeg-cli status")
     wait_for_value("the settings", lambda: settings(spare), before, 30)
     assert spare.run("stat -c '%G %a' /etc/smeg-sso/service.json") == "smeg-sso 640\n"
+    assert "smegmesh-operators" in spare.run("id torrent")
     assert "user:2002" in spare.run("cat /var/lib/smegmesh/exit.json")
 
 

@@ -4,7 +4,7 @@ File permissions decide who can connect (`control_file.py`). Peer credentials ar
 
 - If no group has access, libzmq closes the connections of all users except root and the daemon's own.
 - Otherwise each request is authorised by its sender (`callers.py`): the control group has full access, and the group
-  `VIEWERS` may run only read-only commands.
+  `VIEWERS` may run only read-only commands. Viewers that `OPERATORS` lists may also switch the exit node.
 """
 
 import ctypes
@@ -14,19 +14,21 @@ from collections.abc import Mapping
 from contextlib import ExitStack
 from pathlib import Path
 from socket import socket as UnixSocket
-from typing import Any, Literal
+from typing import Any
 
 import zmq
 
 from actors.control.edges.connection_limit import ConnectionLimit
-from smeg.commands.catalogue import READ_ONLY_COMMANDS
+from smeg.commands.catalogue import READ_ONLY_COMMANDS, find
 from smeg.commands.protocol import MAX_REQUEST, Command, decode_request, encode_reply
 from smeg.edges.control import call as call  # The documented Python API imports it from here.
 from smeg.edges.control import socket_address
-from smeg.edges.control_socket.callers import caller_of_message
+from smeg.edges.control_socket.callers import Caller, caller_of_message
 from smeg.edges.control_socket.control_file import bound_control_socket
-from smeg.edges.control_socket.control_group import VIEWERS
-from smeg.errors import LocalError, Problem, RemoteError
+from smeg.edges.control_socket.control_group import OPERATORS, VIEWERS
+from smeg.edges.system.accounts import listed_name
+from smeg.errors import LocalError, Problem, RemoteError, suppress_codes
+from smeg.util.replacing import replace
 
 _LINGER_MS = 250
 """How long `close` may wait for queued replies."""
@@ -116,33 +118,32 @@ class ControlServer:
             client = routing_frame.bytes
             frames = [frame.bytes for frame in other_frames]
             try:
-                access = self._authorise(routing_frame)
+                viewer = self._authorise(routing_frame)
                 match frames:
                     case [b"", data]:
                         command = decode_request(data)
                     case _:
                         raise RemoteError("bad-request", "a request must be one frame after an empty one")
-                if access == "read-only" and command.name not in READ_ONLY_COMMANDS:
-                    message = "this user has read-only access to smeg-node"
-                    raise RemoteError("no-permission", message, "run this as root, for example with sudo")
+                if viewer is not None and command.name not in READ_ONLY_COMMANDS:
+                    command = _as_operator(command, viewer)
                 return client, command
             except RemoteError as error:
                 self.reply(client, error.problem)
         return None
 
-    def _authorise(self, routing_frame: zmq.Frame) -> Literal["full", "read-only"]:
-        """The access that the sender has. Raises `RemoteError` if it has none."""
+    def _authorise(self, routing_frame: zmq.Frame) -> Caller | None:
+        """The sender if it is a viewer, or None if it has full access. Raises `RemoteError` if it has no access."""
         if self._is_private:
-            return "full"
+            return None
         caller = caller_of_message(routing_frame)
         if caller is None:
             raise RemoteError("no-permission", "libzmq does not say which user has sent this request")
         # Without a viewers group, file permissions admit only callers with full access.
         if caller.is_authorised(self._group, if_unknown=self._viewers is None):
-            return "full"
+            return None
         if not caller.is_authorised(self._viewers):
             raise RemoteError("no-permission", "this process is not in a group that may use the socket")
-        return "read-only"
+        return caller
 
     def reply(self, client: bytes, answer: Mapping[str, Any] | Problem) -> None:
         """Send a result or a problem. If the result cannot be encoded, the client gets that error instead."""
@@ -166,6 +167,22 @@ class ControlServer:
         # This waits until libzmq has released the path.
         self._context.term()
         self._socket_file.close()
+
+
+def _as_operator(command: Command, viewer: Caller) -> Command:
+    """Mark a viewer's command, so that the limits of operators apply. Raises `RemoteError` if it may not run at all."""
+    is_for_operators = False
+    with suppress_codes("unknown-command"):
+        is_for_operators = find(command.name, command.arguments).access == "operators"
+    hint = "run this as root, for example with sudo"
+    if not is_for_operators:
+        raise RemoteError("no-permission", "only root and the control group may run this command", hint)
+
+    operator = listed_name(viewer.user, OPERATORS)
+    if not operator:
+        hint += "; `smeg-cli service allow USER --operator` lets a user switch the exit node without sudo"
+        raise RemoteError("no-permission", "this user has read-only access to smeg-node", hint)
+    return replace(command, operator=operator)
 
 
 def _seed_routing_ids() -> None:

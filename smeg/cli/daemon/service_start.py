@@ -18,8 +18,8 @@ from smeg.cli.daemon.process import (
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.web import API_PORT
-from smeg.edges.control_socket.control_group import API_GROUP, VIEWERS
-from smeg.edges.system.accounts import add_to_group, is_listed
+from smeg.edges.control_socket.control_group import API_GROUP, OPERATORS, VIEWERS
+from smeg.edges.system.accounts import add_to_group, is_listed, remove_from_group
 from smeg.edges.system.down_marker import is_down
 from smeg.edges.system.service import API_TOKEN_FILE, api_service, make_api_user, sso_service
 from smeg.edges.system.userspace_mode import has_own_daemon
@@ -65,8 +65,10 @@ def restart(settings: CliSettings) -> None:
 
 @click.command()
 @click.argument("user")
+@click.option("--operator/--no-operator", default=None,
+              help="Also let USER run `exit use [NODE]` and `exit off [--for]`, or revoke that.")  # fmt: skip
 @with_settings
-def allow(settings: CliSettings, user: str) -> None:
+def allow(settings: CliSettings, user: str, operator: bool | None) -> None:
     """Give USER read-only access to the meshes without sudo.
 
     The user is added to the group smegmesh. Its users can run `status`, `members` and the other read-only commands.
@@ -74,11 +76,20 @@ def allow(settings: CliSettings, user: str) -> None:
     require_root("add a user to a group")
     changed = not is_listed(user, VIEWERS)
     add_to_group(user, VIEWERS)
+    was_operator = is_listed(user, OPERATORS)
+    is_operator = was_operator if operator is None else operator
+    if is_operator != was_operator:
+        (add_to_group if is_operator else remove_from_group)(user, OPERATORS)
+        changed = True
     if not is_down() and daemon_answers(settings):
         admit_group(settings, VIEWERS)
     # A command in backticks would get the `sudo` with which this one was run.
     message = f"after the next login, {user} can run smeg-cli status and smeg-cli members without sudo"
-    show_done(settings, {"user": user, "changed": changed}, message)
+    if is_operator:
+        message += ", and switch the exit node"
+    elif was_operator:
+        message = f"{user} can no longer switch the exit node, and keeps read-only access"
+    show_done(settings, {"user": user, "operator": is_operator, "changed": changed}, message)
 
 
 def serve_api(settings: CliSettings) -> dict[str, str]:

@@ -143,6 +143,8 @@ def _show_alerts(settings: CliSettings) -> None:
     try:
         webhooks = settings.ask(NOTIFY_LIST({}))["webhooks"]
     except SmegError as error:
+        if error.problem.code == "no-permission":  # Alerts are not an operator's concern.
+            return
         # The exit node is set all the same, so the command has not failed.
         report("warning", f"cannot tell whether alerts bypass the kill switch: {error.problem.message}")
         return

@@ -22,6 +22,8 @@ API_GROUP = "smeg-api"
 """The group that may use the socket of root's daemon if no other is named, and if this host has it."""
 VIEWERS = "smegmesh"
 """The group with read-only access to root's daemon, if this host has it."""
+OPERATORS = "smegmesh-operators"
+"""The viewers that may also switch the exit node. The group database decides, so a removal also ends open sessions."""
 SOCKET_MODE = 0o660
 _FOLDER_MODE = 0o710
 _ACL_XATTR = "system.posix_acl_access"

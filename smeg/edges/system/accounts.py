@@ -52,8 +52,29 @@ def add_to_group(user: str, group: str) -> bool:
     return is_new_group
 
 
-def is_listed(user: str, group: str) -> bool:
+def remove_from_group(user: str, group: str) -> None:
+    """Raises `LocalError` (`user-failed`), also if the user is not in the group."""
+    if error := run(["gpasswd", "--delete", user, group], timeout=_ACCOUNT_TOOL_TIMEOUT).error:
+        hint = "remove the user from that group another way"
+        raise LocalError("user-failed", f"cannot remove {user} from the group {group}: {error}", hint)
+
+
+def listed_users(group: str) -> list[str]:
+    """Empty if there is no such group."""
     try:
-        return user in grp.getgrnam(group).gr_mem
+        return grp.getgrnam(group).gr_mem
     except KeyError:
-        return False
+        return []
+
+
+def is_listed(user: str, group: str) -> bool:
+    return user in listed_users(group)
+
+
+def listed_name(uid: int, group: str) -> str:
+    """The name under which the group lists the user with this id. Empty if it does not."""
+    for name in listed_users(group):
+        with suppress(KeyError):
+            if pwd.getpwnam(name).pw_uid == uid:
+                return name
+    return ""
