@@ -1,18 +1,23 @@
 """Finds the absent members and devices that new access rules may name, so that their rules apply when they return.
-Also makes stand-ins for the machines of invited people, for previews."""
+Also makes stand-ins for the machines that are yet to join, for previews."""
 
 from collections.abc import Sequence
+from hashlib import blake2b
 from ipaddress import IPv6Network
 
+from smeg.acl.access import Access
 from smeg.acl.entities import ID_LENGTH, Entity, Kind, host_name_resolver
 from smeg.acl.parser import read
 from smeg.acl.signed_rules import SignedRules
 from smeg.acl.users import PREFIX as USER
+from smeg.acl.users import owner_ids
 from smeg.crdt.inventory import Entry, Inventory, NodeEntry
 from smeg.documents.addresses import host_prefix, overlay_address
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.model.membership.access_state import State
-from smeg.model.settings.owners import owner_of
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings.owners import GUEST, SELF, owner_of
+from smeg.util.dns_labels import readable
 
 
 def expired_hosts(inventory: Inventory) -> list[Entity]:
@@ -28,6 +33,31 @@ def invited_hosts(inventory: Inventory, wall: int) -> list[Entity]:
             via = frozenset([NodeKey(token.hash)])
             hosts.append(Entity(Kind.MEMBER, token.id, f"{owner.name} (invited)", (address,), via, tags=token.tags))
     return hosts
+
+
+def stand_ins(facts: MeshFacts, entities: Sequence[Entity], *versions: SignedRules) -> list[Entity]:
+    """A member for each tag and each person that these versions of the rules use, and that none of the entities has."""
+    taken = {tag for each in entities for tag in each.tags}
+    never_given = {SELF, *facts.settings.ended_owners}
+    people = {id_: name for signed in versions for name, id_ in owner_ids(signed.names).items()}
+
+    hosts = []
+    for tag in sorted({tag for signed in versions for tag in _used_tags(signed)} - taken - never_given):
+        id_ = f"tag:{tag}"
+        key = NodeKey(blake2b(id_.encode(), digest_size=32).digest())
+        name = f"{readable(people.get(tag, id_))} (no machine yet)"
+        address = host_prefix(overlay_address(facts.mesh, key))
+        tags = frozenset([tag, GUEST] if tag in facts.settings.reaches else [tag])
+        hosts.append(Entity(Kind.MEMBER, id_, name, (address,), frozenset([key]), tags=tags, is_stand_in=True))
+    return hosts
+
+
+def _used_tags(signed: SignedRules) -> set[str]:
+    """Without those that only a test or an unused group names."""
+    allow = signed.rules.allow if signed.rules is not None else ()
+    names = (name for rule in allow for name in (*rule.sources, *rule.destinations, *rule.via))
+    leaves = Access(signed.rules, signed.names, ()).leaves(names)
+    return {name.removeprefix("tag:") for name in leaves if name.startswith("tag:")}
 
 
 def with_absent_hosts(present: Sequence[Entity], inventory: Inventory, text: str, current: SignedRules) -> list[Entity]:

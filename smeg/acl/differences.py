@@ -8,7 +8,9 @@ import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache, partial, reduce
+from itertools import compress
 from operator import or_
+from typing import NamedTuple
 
 from msgspec import Struct, field
 
@@ -27,12 +29,20 @@ MAX_STEPS = 500_000
 """The budget of comparisons between entity groups and rules. Beyond it, the changes are listed rule by rule."""
 MAX_SHOWN = 4
 """How many names a long list shows before "and N others"."""
+_MAX_SPARSE = 100
+"""`indexes` copies a bitmap for each entity in it. For more than these, reading all of its digits is faster."""
 ServedPorts = Mapping[str, tuple[Services, Services]]
 """By the name of a service, its ports before and after. It has none while it does not exist."""
 _RuleKey = tuple[Bitmap, Bitmap, Services]
 """The sources, the destinations and the services of a rule."""
 _Difference = tuple[Bitmap, Services, Services]
 """Some sources, and the services that they reach before and after."""
+
+
+class Wording(NamedTuple):
+    text: str
+    names: tuple[str, ...] = ()
+    """The whole list, if the text shortens it."""
 
 
 class Change(Struct, frozen=True):
@@ -44,6 +54,9 @@ class Change(Struct, frozen=True):
     services: str
     protectors: frozenset[NodeKey] = field(default_factory=frozenset)
     """The members that enforce the rules for the destinations."""
+    source_names: tuple[str, ...] = ()
+    """The whole list, if `sources` shortens it."""
+    destination_names: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return f"{'gained' if self.gains else 'lost'} by {self.sources}: {self.services} on {self.destinations}"
@@ -81,7 +94,8 @@ def _service_changes(before: Access, after: Access, index: int, served: ServedPo
     describe = describer(after)
     for (gains, services), group in found.items():
         if services:
-            yield Change(gains, describe(group, 0), name, format_services(services), _protectors(after, 1 << index))
+            who = describe(group, 0)
+            yield Change(gains, who.text, name, format_services(services), _protectors(after, 1 << index), who.names)
 
 
 def _changes_by_exit(before: Access, after: Access) -> Iterator[Change]:
@@ -93,18 +107,21 @@ def _changes_by_exit(before: Access, after: Access) -> Iterator[Change]:
             found[change] |= exits
     for change, exits in found.items():
         protectors = change.protectors & keys_of(after, exits)
-        yield replace(change, destinations=internet_via(after, exits), protectors=protectors)
+        where = internet_via(after, exits)
+        yield replace(change, destinations=where.text, destination_names=where.names, protectors=protectors)
 
 
-def internet_via(access: Access, exits: Bitmap) -> str:
+def internet_via(access: Access, exits: Bitmap) -> Wording:
     """Names the internet through these members, which must not be none. Lists them or the others, whichever is less."""
     members = members_of(access)
     named, others = members & exits, members & ~exits
     if not others:
-        return INTERNET
+        return Wording(INTERNET)
     if named.bit_count() <= others.bit_count():
-        return f"{INTERNET} via {format_names((access.entities[i] for i in indexes(named)), 'or')}"
-    return f"{INTERNET} via any exit node but {format_names((access.entities[i] for i in indexes(others)), 'and')}"
+        text, names = _listed(_select(access.entities, named), "or")
+        return Wording(f"{INTERNET} via {text}", names)
+    text, names = _listed(_select(access.entities, others), "and")
+    return Wording(f"{INTERNET} via any exit node but {text}", names)
 
 
 def _changes(before: Access, after: Access, among: Bitmap) -> Iterator[Change]:
@@ -116,23 +133,34 @@ def _changes(before: Access, after: Access, among: Bitmap) -> Iterator[Change]:
         changed = [(difference, to & among) for difference, to in _changed_rules(before, after) if to & among]
 
     for (sources, old, new), destinations in changed:
+        who, where = describe(sources, destinations), describe(destinations, sources)
         change = partial(
             Change,
-            sources=describe(sources, destinations),
-            destinations=describe(destinations, sources),
+            sources=who.text,
+            source_names=who.names,
+            destinations=where.text,
+            destination_names=where.names,
             protectors=_protectors(after, destinations),
         )
-        if old == EVERYTHING:
-            yield change(gains=False, services=f"everything but {format_services(new)}" if new else "everything")
-            continue
-        if gained := without(new, old):
-            yield change(gains=True, services=format_services(gained))
-        if lost := without(old, new):
-            yield change(gains=False, services=format_services(lost))
+        if without(new, old):
+            yield change(gains=True, services=_format_remainder(new, old))
+        if without(old, new):
+            yield change(gains=False, services=_format_remainder(old, new))
+
+
+def _format_remainder(services: Services, others: Services) -> str:
+    """Names the services that `others` lacks. If that cuts ranges into pieces, the gaps are easier to read."""
+    remainder = without(services, others)
+    if others and services == EVERYTHING:
+        return f"everything but {format_services(others)}"
+    ranges = tuple(each for each in services if intersection((each,), remainder))
+    if len(remainder) > len(ranges):
+        return f"{format_services(ranges)}, except {format_services(intersection(ranges, others))}"
+    return format_services(remainder)
 
 
 def _protectors(access: Access, destinations: Bitmap) -> frozenset[NodeKey]:
-    entities = (access.entities[index] for index in indexes(destinations))
+    entities = _select(access.entities, destinations)
     return frozenset(key for entity in entities for key in (*entity.via, entity.standby) if key is not None)
 
 
@@ -167,7 +195,7 @@ def _differences_at(
         budget.take(len(old_rules) + len(new_rules))
         old = _services(old_rules, group)
         new = _services(new_rules, group)
-        is_loopback = group == destinations and group.bit_count() == 1
+        is_loopback = group == destinations and _is_one_machine(after, group)
         if old != new and not is_loopback:
             found[old, new] |= group
     return [(group, old, new) for (old, new), group in found.items()]
@@ -225,7 +253,7 @@ def _services(rules: Iterable[ResolvedRule], sources: Bitmap) -> Services:
     return union(service for rule in matching for service in rule.services)
 
 
-def describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
+def describer(access: Access) -> Callable[[Bitmap, Bitmap], Wording]:
     """Returns a function that names one side of a change: as `all`, as a group, or by names. If the other side is a
     single entity, it is omitted from the names, because no rule applies between a machine and itself."""
     names: dict[Bitmap, str] = {}
@@ -235,22 +263,48 @@ def describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
         names.setdefault(access.bitmap(name) & access.initiators, name)  # Those of them that can open connections.
 
     @cache
-    def describe(bitmap: Bitmap, other_side: Bitmap) -> str:
-        faces_one_other_entity = other_side.bit_count() == 1 and bitmap != other_side
+    def describe(bitmap: Bitmap, other_side: Bitmap) -> Wording:
+        faces_one_other_entity = _is_one_machine(access, other_side) and bitmap != other_side
         if bitmap not in names and faces_one_other_entity:
             bitmap &= ~other_side
-        return names.get(bitmap) or format_names((access.entities[index] for index in indexes(bitmap)), "and")
+        return Wording(names[bitmap]) if bitmap in names else listed(bitmap)
+
+    @cache
+    def listed(bitmap: Bitmap) -> Wording:
+        return _listed(_select(access.entities, bitmap), "and")
 
     return describe
 
 
+def _is_one_machine(access: Access, bitmap: Bitmap) -> bool:
+    """A stand-in is none: the machines for which it stands may reach each other."""
+    return bitmap.bit_count() == 1 and not access.entities[bitmap.bit_length() - 1].is_stand_in
+
+
+def _select(entities: Sequence[Entity], bitmap: Bitmap) -> Iterator[Entity]:
+    if bitmap.bit_count() <= _MAX_SPARSE:
+        return (entities[index] for index in indexes(bitmap))
+    return compress(entities, map("1".__eq__, reversed(f"{bitmap:b}")))
+
+
 def format_names(entities: Iterable[Entity], conjunction: str) -> str:
     """The first few names, and how many more there are. There must be at least one."""
-    names = sorted({_without_host_prefix_length(entity.name) for entity in entities})
+    return _listed(entities, conjunction).text
+
+
+def _listed(entities: Iterable[Entity], conjunction: str) -> Wording:
+    """Stand-ins come last, so that they hide no real machine."""
+    real: set[str] = set()
+    stand_ins: set[str] = set()
+    for entity in entities:
+        name = _without_host_prefix_length(entity.name) if "/" in entity.name else entity.name
+        (stand_ins if entity.is_stand_in else real).add(name)
+
+    names = [*sorted(real), *sorted(stand_ins)]
     surplus = len(names) - MAX_SHOWN
     if surplus > 1:
-        names = [*names[:MAX_SHOWN], f"{surplus} others"]
-    return series(names, conjunction)
+        return Wording(series([*names[:MAX_SHOWN], f"{surplus} others"], conjunction), tuple(names))
+    return Wording(series(names, conjunction))
 
 
 def _without_host_prefix_length(name: str) -> str:

@@ -72,6 +72,8 @@ class Entity(Struct, frozen=True):
     """Whether this device was added as a guest, and its tags have not arrived."""
     class_addresses: frozenset[Network] = frozenset()
     """The addresses of the equivalent members that this one represents (`member_classes.py`)."""
+    is_stand_in: bool = False
+    """Whether this stands, in a preview, for all future machines of a tag or a person that has none."""
 
     def is_protected_by(self, node: NodeKey) -> bool:
         """Whether `node` enforces the rules for packets to this entity."""

@@ -72,9 +72,11 @@ def log_chains(interfaces: Collection[str], protected: Collection[Entity], gossi
     chains = []
     for point, priority in _PRIORITIES.items():
         # One-way UDP stays in `ct state new`, but only its first packet is unconfirmed.
-        first_only = " ct status & confirmed == 0" if point == "tried" else ""
+        first_only = "ct status & confirmed == 0 " if point == "tried" else ""
         # `ct state related` would be the ICMP errors about a connection.
-        arriving = f"iifname {ifnames}{first_only} {REQUEST} ct state new,established"
+        request = f"{first_only}{REQUEST} ct state new,established"
+        arriving = f"iifname {ifnames} {request}"
+        from_lan = [f"{each} {request}" for each in _from_subnets_to_router(protected)]
         beyond = [rule for version in FAMILIES for rule in _beyond_rules(point, version)]
         local = [
             "meta l4proto != { 6, 17 } accept",
@@ -90,11 +92,11 @@ def log_chains(interfaces: Collection[str], protected: Collection[Entity], gossi
             *(f"oifname != {MESHES} {rule}" for rule in _dispatch(point, subnets)),
         ]
         chains += [chain(f"{point}_row{version}", _row_rules(point, version)) for version in FAMILIES]
-        for hook, rules in (("input", local), ("forward", forwarded)):
+        for hook, entries, rules in (("input", [arriving, *from_lan], local), ("forward", [arriving], forwarded)):
             name = f"{point}_{hook}"
             chains.append(chain(name, [*rules, *beyond]))
             hooked = f"filter hook {hook} priority {priority}"
-            chains.append(base_chain(f"{name}_hook", hooked, [f"{arriving} goto {name}"]))
+            chains.append(base_chain(f"{name}_hook", hooked, [f"{each} goto {name}" for each in entries]))
     return "".join(chains)
 
 
@@ -102,6 +104,16 @@ def _dispatch(point: str, entities: Collection[Entity]) -> Iterator[str]:
     for version, ip in FAMILIES.items():
         if found := collapsed((network for each in entities for network in each.networks), version):
             yield f"ct original {ip} daddr {{ {', '.join(map(str, found))} }} goto {point}_row{version}"
+
+
+def _from_subnets_to_router(protected: Collection[Entity]) -> Iterator[str]:
+    """The rules also apply from a shared subnet to its router's mesh address, although that enters no tunnel."""
+    own = [network for each in protected if each.kind is Kind.MEMBER for network in each.networks]
+    shared = [network for each in protected if each.kind is Kind.NETWORK for network in each.networks]
+    for version, ip in FAMILIES.items():
+        sources, addresses = (", ".join(map(str, collapsed(each, version))) for each in (shared, own))
+        if sources and addresses:
+            yield f'iifname != {MESHES} iifname != "lo" {ip} saddr {{ {sources} }} {ip} daddr {{ {addresses} }}'
 
 
 def _from_devices(point: str, devices: Collection[Entity]) -> Iterator[str]:

@@ -36,9 +36,9 @@ def reached_by_owners(access: Access, disabled: Collection[str] = ()) -> Iterato
     for owner_id in sorted(owner_ids):
         machines = access.bitmap(f"tag:{owner_id}") & enabled
         for (sources, destinations, exits), services in _grants(access, machines, areas).items():
-            some = "" if sources == machines else describe(sources, 0)
+            some = "" if sources == machines else describe(sources, 0).text
             reached = describe(destinations, sources) if exits == ANY_EXIT else internet_via(access, exits)
-            yield Reached(owner_id, some, reached, format_services(services))
+            yield Reached(owner_id, some, reached.text, format_services(services))
 
 
 def _grants(access: Access, machines: Bitmap, areas: Collection[Bitmap]) -> dict[_Scope, Services]:

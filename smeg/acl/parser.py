@@ -71,7 +71,7 @@ class Test(Struct, frozen=True):
     source: str
     destination: str
     services: Services
-    """Reaching one of them is enough. All protocols if the test names no valid port."""
+    """All protocols if the test names no valid port."""
     reach: bool
     via: str | None = None
     """The exit nodes at each of which the test must hold."""

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from functools import partial
 
-from smeg.acl.absent_hosts import with_absent_hosts
+from smeg.acl.absent_hosts import invited_hosts, with_absent_hosts
 from smeg.acl.differences import ServedPorts
 from smeg.acl.effective_rules import proposed_access
 from smeg.acl.entities import Entity, known_entities, other_entities
@@ -37,6 +37,7 @@ def check_proposal(
         partial(proposed_access, facts),
         rebind={_name_to_rebind(text, each) for each in options.get("rebind", ())},
         ended=facts.settings.ended_owners,
+        invited={tag for host in invited_hosts(inventory, facts.wall) for tag in host.tags},
     )
     if not checked.mistakes:
         check_size(checked.signed)

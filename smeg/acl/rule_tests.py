@@ -4,6 +4,7 @@ a test's two *sides*, its source and its destination, may stand for many entitie
 - A test fails at the first pair of entities that contradicts it.
 - If a side is a set, such as a group or a tag, pairs of an entity with itself are skipped.
 - A pair that no rule can block, such as a host and its own device, is a warning. It fails a test of that host alone.
+- A port without a protocol must be open for its usual one with `reach: yes`, and closed for both with `reach: no`.
 - With `via`, a test must hold at each of these members. Without it, any exit node counts.
 - With `reach: yes`, the source covers the same guests as in a rule. With `reach: no`, it covers all that it can mean.
 """
@@ -17,7 +18,7 @@ from smeg.acl.entities import Kind
 from smeg.acl.exit_access import distinct_exits, members_of
 from smeg.acl.guests import NON_GUESTS
 from smeg.acl.parser import ALL, PREFIXES, Rules, Test
-from smeg.acl.services import EVERYTHING, format_services
+from smeg.acl.services import EVERYTHING, format_services, intersection, usual_protocol
 from smeg.acl.verdicts import Evaluator, Side, Verdict, is_same_location
 from smeg.util.replacing import replace
 
@@ -27,6 +28,8 @@ class Finding(Struct, frozen=True):
     message: str
     fails: bool = True
     """False for a warning."""
+    is_other_protocol: bool = False
+    """Whether the test fails only because its port is open for the unusual protocol, which 2.0.0 accepted."""
 
 
 def run_tests(access: Access, rules: Rules) -> Iterator[Finding]:
@@ -72,18 +75,26 @@ def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Findin
     is_about_one_host = len(sources) == 1 and all(each.entity.via & sources[0].entity.via for each in destinations)
 
     has_warned = False
-    contradictions = evaluator.pairs(sources, destinations, test.services, allowed=not test.reach)
+    services = usual_protocol(test.services) if test.reach else test.services
+    contradictions = evaluator.pairs(sources, destinations, services, allowed=not test.reach)
     for source, destination, verdict in contradictions:
         if names_a_set and is_same_location(source.entity, destination.entity):
             continue
         pair = _describe_pair(source, destination, test)
         can_rules_fix_it = not verdict.allowed or verdict.rule is not None
         if can_rules_fix_it or is_about_one_host:
-            yield Finding(test.line, f"{pair}: {expectation} {_cause(verdict)}")
+            yield _failure(test, verdict, f"{pair}: {expectation}")
             return
         if not has_warned:
             has_warned = True
             yield Finding(test.line, f"{pair}: this pair is left out, because {verdict.reason}", fails=False)
+
+
+def _failure(test: Test, verdict: Verdict, start: str) -> Finding:
+    if not verdict.allowed and (other := intersection(test.services, verdict.reached)):
+        cause = f"only {other[0].protocol.upper()} is allowed; to test that, write `port: {other[0]}`"
+        return Finding(test.line, f"{start} {cause}", is_other_protocol=True)
+    return Finding(test.line, f"{start} {_cause(verdict)}")
 
 
 def _cause(verdict: Verdict) -> str:

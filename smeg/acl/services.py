@@ -70,6 +70,16 @@ def read_service(text: str) -> Services:
     return tuple(Service(protocol, first, last) for protocol in _PROTOCOLS if found[3] in (None, protocol))
 
 
+def usual_protocol(services: Services) -> Services:
+    """Of a port without a protocol, the part that its clients use: TCP, or UDP for the likes of DNS. Other services
+    stay as they are."""
+    match services:
+        case (Service(protocol="tcp") as tcp, Service(protocol="udp") as udp) if tcp.ports == udp.ports:
+            is_for_udp = udp.ports == _WELL_KNOWN["dns"] or str(udp) in _NAME_BY_PORTS
+            return (udp,) if is_for_udp else (tcp,)
+    return services
+
+
 def _suggestion(word: str) -> str:
     """A hint for an invalid service, or "". It never names more ports or protocols than the text does."""
     word = word[:80]

@@ -204,10 +204,12 @@ def check(
     *,
     rebind: Collection[str] = (),
     ended: Collection[str] = (),
+    invited: Collection[str] = (),
 ) -> CheckedRules:
     """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names. `former` are ids of
     nodes that may no longer be among the entities. `access_under` resolves the rules for the file's tests. Names keep
-    their holders in `current`, except those in `rebind`. `ended` are the ids of evicted people."""
+    their holders in `current`, except those in `rebind`. `ended` are the ids of evicted people, and `invited` the tags
+    of the people who have an open invitation."""
     if misleading := list(misleading_characters(text)):
         return CheckedRules(SignedRules(text), misleading)
     parsed = read(text)
@@ -233,10 +235,14 @@ def check(
     access = access_under(signed, entities)
     # Only a text without other mistakes can be tested.
     findings = list(run_tests(access, parsed.rules))
+    if signed.equals_but_for_version(current):
+        # A script that applies its unchanged file keeps working after an upgrade.
+        findings = [replace(each, fails=False) if each.is_other_protocol else each for each in findings]
     mistakes = [(each.line, each.message) for each in findings if each.fails]
     mistakes += _networks_with_members(access, parsed.rules) + misplaced_users(access, parsed.rules)
     mistakes += exit_mistakes(access, parsed.rules)
     explained = {f"tag:{users.ids[name][0]}" for name in users.rebindable}
+    explained |= {f"tag:{tag}" for tag in invited}
     explained |= {f"site:{name}" for name in lookup.rebindable}
     warnings = [*parsed.warnings, *lookup.warnings, *_warnings(access, parsed.rules, explained)]
     warnings += [(each.line, each.message) for each in findings if not each.fails]
@@ -267,7 +273,7 @@ def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
 
 
 def _warnings(access: Access, rules: Rules, explained: Collection[str]) -> Diagnostics:
-    """Warnings for names without effect. The labels in `explained` have one already."""
+    """Warnings for names without effect. The labels in `explained` need none."""
     checks = _sources_that_cannot_connect, _unshared_subnets, _tags_in_other_spellings
     return [*_unknown_labels(access, rules, explained), *(found for check in checks for found in check(access, rules))]
 

@@ -8,7 +8,7 @@ from smeg.acl.editing import with_rule
 from smeg.acl.parser import read
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
-from smeg.client.connections import Connections, connections_of
+from smeg.client.connections import Breakage, Connections, breakage, connections_of
 from smeg.client.rules_undo import preview_previous, restore_previous
 from smeg.client.rules_wait import await_enforcement
 from smeg.commands.declaration import Http
@@ -59,11 +59,28 @@ class RulesToCheck(RulesText, Rebinding):
 @operation(router, Http("POST /meshes/{mesh}/rules/check"))
 def check_rules(daemon: Daemon, arguments: RulesToCheck, request: Request) -> CheckedForClient:
     """Find errors in new rules, and the access that members would gain or lose by them. Nothing is changed."""
+    return _checked(daemon, arguments, request)
+
+
+def _checked(daemon: Daemon, arguments: RulesToCheck, request: Request) -> CheckedForClient:
     check_request = CheckRulesRequest(mesh=arguments["mesh"], text=arguments["text"])
     if rebind := arguments.get("rebind"):
         check_request["rebind"] = rebind
     checked = daemon.ask(RULES_CHECK({**check_request, **open_connection(request)}))
     return _for_client(checked, request)
+
+
+class RulesDiff(CheckedForClient, Breakage):
+    pass
+
+
+@operation(router, Http("POST /meshes/{mesh}/rules/diff"))
+def diff_rules(daemon: Daemon, arguments: RulesToCheck, request: Request) -> RulesDiff:
+    """Check new rules, and ask the affected members which connections of the last week would break. Other members
+    answer only if this node has an admin key. Nothing is changed."""
+    checked = _checked(daemon, arguments, request)
+    rebind = arguments.get("rebind") or ()
+    return {**checked, **breakage(daemon.ask, arguments["mesh"], arguments["text"], checked["affected"], rebind)}
 
 
 class PreviewRequest(InMesh):

@@ -200,7 +200,15 @@ class RulesMistake(TypedDict):
     message: str
 
 
-RulesChange = TypedDict("RulesChange", {"gained": bool, "from": str, "to": str, "services": str})
+_ChangeInWords = TypedDict("_ChangeInWords", {"gained": bool, "from": str, "to": str, "services": str})
+
+
+class RulesChange(_ChangeInWords):
+    from_names: list[str]
+    """The whole list if `from` shortens it, as with `and 4 others`; else empty. All rows together have at most 100,000
+    names."""
+    to_names: list[str]
+    """Like `from_names`, for `to`."""
 
 
 class CheckedRules(TypedDict):

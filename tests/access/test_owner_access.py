@@ -49,6 +49,7 @@ def test_a_preview_names_an_invited_person_until_her_invitation_is_cancelled(adm
     apply(admin, "{from: 'user:priya', to: nas, ports: ssh}")
     admin.does("invite", "--member", "--owner", "priya", "--tag", "guest")
     assert changes() == [(False, "priya (invited)", "ssh", "nas"), (True, "priya (invited)", "http", "nas")]
+    assert not ask(admin, RULES_CHECK({"mesh": MESH, "text": "allow: [{from: user:priya}]"}))["warnings"]
     admin.does("evict-owner", "priya")
     assert changes() == []
 

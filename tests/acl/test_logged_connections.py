@@ -138,6 +138,18 @@ def test_only_what_has_passed_and_is_about_to_be_forbidden_would_break(desk: Des
     assert (found["covers"], found["not_checked"]) == (60, [])
 
 
+def test_a_former_address_of_an_open_mesh_breaks_nothing(desk: Desk) -> None:
+    entities = known_entities(desk.admin.dashboard.find("demo").facts)
+    closed = check("allow: []", entities, {}).signed
+    current, proposed = (LogJudge(rules.access(entities), desk.admin.key) for rules in (NO_RULES, closed))
+    own = desk.addresses["host1"][1]
+    rows = [
+        LoggedRow(source=source, destination=own, protocol="tcp", port=22, outcome="passed", age=1)
+        for source in ("10.20.0.99", desk.addresses["host2"][1])
+    ]
+    assert [row["from"] for row in current.broken_by(proposed, rows)] == ["host2"]
+
+
 def test_members_without_an_answer_or_a_log_are_named_and_a_gain_asks_nobody(desk: Desk) -> None:
     desk.logs["host2"] = ConnectionLog(not_recorded="off")
     found = breakage_by(desk, "allow: [{from: host2, to: host1}]")

@@ -391,8 +391,12 @@ def test_checking_rules_finds_mistakes_and_effects_and_changes_nothing(api: Serv
     assert "did you mean d1?" in wrong["mistakes"][0]["message"]
     right = api.does("POST", f"{RULES}/check", {"text": "allow: [{from: d0}, {from: d1}]"})
     assert not right["mistakes"]
-    assert {"gained": False, "from": "d2", "to": "all", "services": "everything"} in right["changes"]
+    loss = {"gained": False, "from": "d2", "to": "all", "services": "everything", "from_names": [], "to_names": []}
+    assert loss in right["changes"]
     assert api.does("POST", f"{RULES}/check", {"text": "allow: []"})["blocks_everything"]
+    diff = api.does("POST", f"{RULES}/diff", {"text": "allow: [{from: d0}, {from: d1}]"})
+    assert (diff["changes"], diff["would_break"]) == (right["changes"], [])
+    assert {row["name"] for row in diff["not_checked"]} == {row["name"] for row in right["affected"]}
     assert api.get(RULES)["version"] == before
 
 

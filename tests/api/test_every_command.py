@@ -23,7 +23,7 @@ OTHER_NAMES = {
     "delete-static": "delete_device", "exit off": "use_none", "exit offer": "offer", "exit use": "use",
     "export": "add_device", "get-graph": "graph", "ipv4": "ask_for_ipv4", "query-mesh": "query",
     "root forget": "forget_root", "rules apply": "apply_rules", "rules check": "check_rules",
-    "rules confirm": "confirm_rules", "rules diff": "check_rules", "rules edit": "apply_rules",
+    "rules confirm": "confirm_rules", "rules diff": "diff_rules", "rules edit": "apply_rules",
     "rules remove": "remove_rules", "rules show": "rules", "rules status": "rules", "rules undo": "undo_rules",
     "watch": "events", "why": "allowed", "name add": "add_name", "name forward": "forward_domain",
     "name remove": "remove_name", "name list": "list_names", "name accept": "accept_domain",
@@ -39,7 +39,15 @@ TERMINAL = {
     "root use", "recovery-code", "recover", "completion", "manual", "report", "add", "upgrade", "down",
 }  # fmt: skip
 """The commands without an operation. docs/reference/api.md says why."""
-CHANGE_NOTHING = {"check_configuration", "check_guest", "check_rules", "draft_rules", "ping", "setup_diff"}
+CHANGE_NOTHING = {
+    "check_configuration",
+    "check_guest",
+    "check_rules",
+    "diff_rules",
+    "draft_rules",
+    "ping",
+    "setup_diff",
+}
 """Operations that only show something, although their method is not GET."""
 ELSEWHERE = {
     "grant --reach": "the operation grant_reach",

@@ -8,7 +8,7 @@ import pytest
 
 from smeg.acl.parser import read
 from smeg.cli.access.rules import _EXAMPLE
-from smeg.cli.access.rules_preview import show_changes
+from smeg.cli.access.rules_preview import show_access
 from smeg.errors import Problem
 from tests.cli.commands import STEP, WHY, process, read_terminal, run
 
@@ -30,7 +30,7 @@ def test_the_preview_on_a_terminal_says_who_loses_and_gains_what(capsys, monkeyp
         (False, "all", "all", "everything"),
         (False, "cy", "db", "everything but 1"),
     ]
-    show_changes({"changes": [dict(zip(("gained", "from", "to", "services"), row, strict=True)) for row in rows]})
+    show_access([dict(zip(("gained", "from", "to", "services"), row, strict=True)) for row in rows], "")
     assert capsys.readouterr().out.splitlines() == [
         "- everybody loses all access to every machine",
         "- cy loses access to db, except for 1",

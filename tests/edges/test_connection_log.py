@@ -81,6 +81,7 @@ SUBNET = Entity(Kind.NETWORK, "", "", (ip_network("10.21.0.0/16"), ip_network("f
 class Site:
     mesh: Host
     router: Host
+    lan: Host
 
     def log(self, protected: tuple[Entity, ...] = (SELF, DEVICE, SUBNET), is_on: bool = True) -> ConnectionLog:
         chains = log_chains(["smeg-test"], protected, 51800)
@@ -123,7 +124,7 @@ def site() -> Iterator[Site]:
             host.run(["ip", "-batch", "-"], input="\n".join(["address flush dev eth0 scope global", *lines]))
         router.run(["sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1"])
         router.run(["nft", "-f", "-"], input=FIREWALL % 82)
-        site = Site(mesh, router)
+        site = Site(mesh, router, lan)
         assert site.log().attempts == ()
         yield site
 
@@ -152,6 +153,13 @@ def test_protected_destinations_are_recorded_and_no_others(site: Site) -> None:
 
     assert site.log(is_on=False) == ConnectionLog(not_recorded="off")
     assert TABLE_PREFIX not in site.router.run(["nft", "list", "tables"]).stdout
+
+
+def test_a_shared_subnet_is_recorded_at_the_mesh_address_of_its_router_only(site: Site) -> None:
+    for at, in_lan in ((V4, "10.21.0.1"), (V6, "fd21::1")):
+        for source, to in ((at.printer, at.router), (at.printer, in_lan), (at.site, at.router)):
+            site.lan.run([sys.executable, "-IS", "-c", SEND, source, to, "SOCK_STREAM", "80", "80"])
+    assert set(rows(site.log())) == {(at.printer, at.router, "tcp", 80, "passed") for at in (V4, V6)}
 
 
 def test_a_port_scan_hides_nobody_else(site: Site) -> None:

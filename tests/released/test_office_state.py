@@ -43,7 +43,7 @@ def test_the_rules_allow_what_they_allowed(release: int, tmp_path: Path) -> None
     """A file of rules has tests, and a check finds a mistake if one of them does not hold."""
     with reopened(RELEASES[release]["office"]["states"], tmp_path) as hosts:
         board, wall = hosts["one"].dashboard, hosts["one"].runtime.wall()
-        checked = board.rules("home", wall).check(office.RULES)
+        checked = board.rules_preview("home", wall).check(office.RULES)
     assert (checked["mistakes"], checked["changes"]) == ([], [])
 
 

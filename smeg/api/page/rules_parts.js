@@ -75,11 +75,11 @@ export function changes(found, choose) {
     ...moved.map((name) =>
       h("p", { class: "wrong" }, `${name} now refers to a different machine than in the current rules.`),
     ),
-    warnings.length ? remarks(warnings, "warnings", choose) : null,
     h("b", {}, "What would change"),
     rows.length ? null : h("p", {}, "The rules are valid. Nobody gains or loses access."),
     ...changeList(losses, "losses"),
     ...changeList(gains, "gains"),
+    warnings.length ? remarks(warnings, "warnings", choose) : null,
     unable.length ? h("div", {}, "These machines cannot enforce the rules: ", names(unable)) : null,
   ].filter(Boolean);
 }

@@ -148,9 +148,11 @@ def diff(settings: CliSettings, mesh: str, file: str, rebind: tuple[str, ...]) -
     text = _read_rules(file)
     result = check_rules(settings, mesh, text, _rebinding(rebind))
     if settings.machine_format is None:
-        _show_preview(file, result)  # At once, because the members may take a while.
+        _show_effect(result)  # At once, because the members may take a while.
     broken = breakage(settings.ask, mesh, text, result["affected"], rebind)
     settings.show({**result, **broken}, lambda _: show_breakage(broken))
+    if settings.machine_format is None:
+        show_diagnostics(file, result["mistakes"], result["warnings"])
     warn_of_lockout(result)
     warn_of_unable_members(result["unable"])
     return UNHEALTHY if result["mistakes"] else 0
@@ -521,6 +523,10 @@ def _rebinding(names: tuple[str, ...]) -> BindingOptions:
 
 
 def _show_preview(file: str, result: CheckedRules) -> None:
+    _show_effect(result)
     show_diagnostics(file, result["mistakes"], result["warnings"])
+
+
+def _show_effect(result: CheckedRules) -> None:
     if not result["mistakes"]:
         show_access(result["changes"], "nothing changes for anybody")

@@ -1,6 +1,7 @@
 """Previews new access rules (ACL): who would gain or lose access, and whether the user's own ssh session would end."""
 
 import sys
+from collections import defaultdict
 
 import click
 
@@ -20,6 +21,7 @@ from smeg.commands.rules import (
 )
 from smeg.edges.system.processes import ssh_login
 from smeg.errors import LocalError
+from smeg.util.notation import first_few
 
 ROLLBACK_SECONDS = 60
 """The delay of the automatic rollback that `rules apply` offers if the rules would end the user's ssh session."""
@@ -87,9 +89,13 @@ def confirm_denying_all(is_interactive: bool) -> None:
 
 
 def warn_of_unable_members(unable: list[EnforcingMember]) -> None:
+    names_by_cause: defaultdict[tuple[str, bool], list[str]] = defaultdict(list)
     for row in unable:
-        effect = ", so it has no tunnels to non-admins while the mesh has rules" if row["needs_nftables"] else ""
-        report("warning", f"{row['name']} cannot enforce rules{effect}: {row['problem']}")
+        names_by_cause[row["problem"], row["needs_nftables"]].append(row["name"])
+    for (problem, needs_nftables), names in names_by_cause.items():
+        subject = "it has" if len(names) == 1 else "they have"
+        effect = f", so {subject} no tunnels to non-admins while the mesh has rules" if needs_nftables else ""
+        report("warning", f"{first_few(names)} cannot enforce rules{effect}: {problem}")
 
 
 def warn_of_lockout(result: CheckedRules) -> None:

@@ -10,7 +10,7 @@ from ipaddress import ip_address, ip_network
 from msgspec import Struct
 
 from smeg.acl.access import Access
-from smeg.acl.entities import Entity, Kind, Network
+from smeg.acl.entities import Entity, Kind, Network, contains
 from smeg.acl.services import EVERYTHING, LAST_PORT, Service, Services, intersection, without
 from smeg.acl.verdicts import Evaluator, Side
 from smeg.commands.connections import ConnectionRow, LoggedRow
@@ -37,6 +37,8 @@ class LogJudge:
         self._evaluator = Evaluator(access.at_exit(node), ())
         self._internet = self._evaluator.side(access.internet_index)
         self._node = node
+        own = access.member_indexes.get(node)
+        self._mesh_networks = access.entities[own].mesh_networks if own is not None else ()
 
     def named(self, rows: Iterable[LoggedRow]) -> list[ConnectionRow]:
         return [judged.row for judged in map(self._judge, rows) if judged is not None]
@@ -66,7 +68,7 @@ class LogJudge:
 
         is_elsewhere = destination is self._internet and self._node not in destination.entity.via
         allowed = services
-        has_gone_end = destination.index is None or (source.index is None and address in self._last_holders)
+        has_gone_end = destination.index is None or (source.index is None and self._was_in_mesh(address))
         if has_gone_end:
             allowed = ()
         elif not is_elsewhere and not (self._is_open and source.index is None):
@@ -83,6 +85,10 @@ class LogJudge:
         if row["outcome"] == "failed":
             named["result"] = "blocked" if allowed else "denied"
         return _Judged(named, allowed)
+
+    def _was_in_mesh(self, address: Network) -> bool:
+        """For an address that nobody has. After a restart, the IPv4 address of an evicted member has no last holder."""
+        return address in self._last_holders or any(contains(each, address) for each in self._mesh_networks)
 
     def _source(self, address: Network) -> Side:
         """Its owner. An address that no known machine has had stands for itself."""

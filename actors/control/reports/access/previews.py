@@ -3,7 +3,7 @@
 The keys of the responses are released JSON fields (`smeg/commands/rules.py`).
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from copy import copy
 from functools import cached_property
 from operator import itemgetter
@@ -12,7 +12,7 @@ from actors.control.reports.access.logged_connections import LogJudge
 from actors.control.reports.access.rules import RulesReport
 from actors.control.reports.shared.gone_hosts import last_holders
 from actors.control.reports.shared.mesh_view import MeshView
-from smeg.acl.absent_hosts import invited_hosts
+from smeg.acl.absent_hosts import invited_hosts, stand_ins
 from smeg.acl.differences import Change, differences
 from smeg.acl.effective_rules import effective_rules, proposed_access
 from smeg.acl.entities import Entity, known_entities
@@ -35,6 +35,9 @@ from smeg.commands.rules import (
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.model.mesh_facts import MeshFacts
+
+_MAX_NAMES = 100_000
+"""Bounds the whole lists of a preview together, so that it fits into a reply."""
 
 
 class RulesPreview:
@@ -70,7 +73,7 @@ class RulesPreview:
             result["outdated"] = base_version_conflict(self._merged_state, read(text).rules.version)
 
         result["mistakes"] = _mistake_rows(sorted(checked.mistakes))
-        result["warnings"] = _mistake_rows(sorted([*checked.warnings, *self._absence_warnings(proposed, entities)]))
+        result["warnings"] = _mistake_rows(_each_once([*checked.warnings, *self._absence_warnings(proposed, entities)]))
         result["is_current"] = proposed.equals_but_for_version(rules_of(self._current))
         result["moved"] = list(checked.rebound)
         result["rebindable"] = list(checked.rebindable)
@@ -118,8 +121,10 @@ class RulesPreview:
         result = self._without_effect(proposed)
         result["blocks_everything"] = proposed.rules is not None and not proposed.rules.allow
         served, removed_services = changed_services(self._present or self._view.facts, self._view.facts)
-        changes = differences(before, after, [*self._with_invited(entities), *removed_services], served)
-        result["changes"] = _change_rows(changes)
+        known = self._with_invited(entities)
+        future = stand_ins(self._view.facts, known, before.signed, proposed)
+        changes = differences(before, after, [*known, *future, *removed_services], served)
+        result["changes"] = list(_change_rows(changes))
         protectors = {key for change in changes if not change.gains for key in change.protectors}
         affected = (self._view.node_reference(key) for key in protectors if key in self._view.table)
         result["affected"] = sorted(affected, key=itemgetter("name", "node"))
@@ -169,11 +174,27 @@ class RulesPreview:
         return [(lines[name], f"{name}: has expired or is absent; its rules apply when it is back") for name in absent]
 
 
-def _change_rows(changes: Sequence[Change]) -> list[RulesChange]:
-    return [
-        {"gained": each.gains, "from": each.sources, "to": each.destinations, "services": each.services}
-        for each in changes
-    ]
+def _change_rows(changes: Sequence[Change]) -> Iterator[RulesChange]:
+    count = 0
+    for each in changes:
+        count += len(each.source_names) + len(each.destination_names)
+        has_room = count <= _MAX_NAMES
+        yield {
+            "gained": each.gains,
+            "from": each.sources,
+            "to": each.destinations,
+            "services": each.services,
+            "from_names": list(each.source_names) if has_room else [],
+            "to_names": list(each.destination_names) if has_room else [],
+        }
+
+
+def _each_once(warnings: Diagnostics) -> Diagnostics:
+    """Each message at the first of its lines."""
+    first_lines: dict[str, int] = {}
+    for line, message in sorted(warnings):
+        first_lines.setdefault(message, line)
+    return [(line, message) for message, line in first_lines.items()]
 
 
 def _mistake_rows(diagnostics: Diagnostics) -> list[RulesMistake]:
