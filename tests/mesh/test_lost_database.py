@@ -147,7 +147,7 @@ def test_an_earlier_version_does_not_stand_in_for_lost_rules_but_a_later_one_doe
     admin.restart()
     assert (open_port(admin), "(rules)" in loss(admin)) == (NOTHING, True)
     assert "none to restore" in refusal(admin, "rules-apply", text="allow: []", trial=60).message
-    preview = admin.dashboard.rules(MESH, admin.runtime.wall()).check(text_for(22))
+    preview = admin.dashboard.rules_preview(MESH, admin.runtime.wall()).check(text_for(22))
     assert {each["gained"] for each in preview["changes"]} == {True}
     assert admin.apply(22) > 2
     world.run(5.0)
