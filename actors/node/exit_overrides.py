@@ -40,7 +40,7 @@ def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
         return replace(config, exit=replace(override, exceptions=exceptions))
 
     # The configuration chooses the exit node. Asking for the same ends an `exit off` or a pause, or else the pin.
-    is_same_exit = matches_exit(config.exit_use, node, name) if node else config.exit_use == ANY_EXIT
+    is_same_exit = matches_exit(config.exit_name, node, name) if node else config.exit_use == ANY_EXIT
     has_same_flags = or_direct == config.exit_or_direct and local_names == config.exit_local_names
     if is_same_exit and has_same_flags and exceptions == config.configured_exceptions:
         resumes = config.is_exit_turned_off or config.exit.paused_until
@@ -67,7 +67,7 @@ def check_open_to_operators(config: Config) -> None:
 
 
 def _equivalent_command(config: Config) -> str:
-    words = [] if config.exit_use == ANY_EXIT else [config.exit_use]
+    words = [] if config.exit_use == ANY_EXIT else [config.exit_name]
     flags = {"--or-direct": config.exit_or_direct, "--local-names": config.exit_local_names}
     words += [flag for flag, is_set in flags.items() if is_set]
     words += [f"--except {entry}" for entry in config.configured_exceptions.texts()]

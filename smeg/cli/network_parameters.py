@@ -5,11 +5,13 @@ Their parsers are slow to import, so they are not in `parameters.py`, which ever
 
 import click
 
+from smeg.cli.program import report
 from smeg.config import values
 from smeg.edges.system.argument_types import parse_argument
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import parse_mesh_network
 from smeg.model.routes.local_shares import read_network
+from smeg.model.settings.owners import is_reserved
 from smeg.util import notation
 from smeg.util.dns_labels import LABEL_RULE
 
@@ -30,11 +32,28 @@ def network(text: str) -> str:
         raise click.BadParameter(str(error.problem)) from None
 
 
+def network_to_share(text: str) -> str:
+    """Like `network`, with the warning of the configuration key `share`."""
+    context = click.get_current_context(silent=True)
+    is_completing = context is not None and context.resilient_parsing
+    if not is_completing and (warning := values.missing_length_warning(text)):
+        report("warning", warning)
+    return network(text)
+
+
 def tag(text: str) -> str:
     try:
         return values.parse_tag(text)
     except ValueError as error:
         raise click.BadParameter(f"it {error}; a tag is {LABEL_RULE}") from None
+
+
+def ordinary_tag(text: str) -> str:
+    """A tag to give to a machine. A reserved one would change its owner or its sign-in unnoticed."""
+    found = tag(text)
+    if is_reserved(found):
+        raise click.BadParameter(f"{found} is reserved for owners and sign-on; to set the owner, use --owner")
+    return found
 
 
 def address(text: str) -> str:

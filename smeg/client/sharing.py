@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from ipaddress import ip_network
 from typing import NotRequired, TypedDict
 
+from smeg.client.disk_failures import disk_failures
 from smeg.client.granting import grant_hint, try_grant
 from smeg.client.network_namespace import shares_namespace_with_daemon
 from smeg.client.overlay import require_kernel
@@ -81,13 +82,16 @@ def share_network(
     if ip_network(net).version == 4:  # IPv6 subnets have no site.
         _check_is_no_service(existing["service_addresses"], meshes, site_label)
         site_label = chosen_site or existing.get("default_site", own_label)
+        if not chosen_site and site_label != own_label:  # The conflicts depend on the site.
+            existing = ask(SHARES({"networks": networks, "site": site_label}))
+    meshes, conflicts = _without_conflicts(meshes, existing.get("conflicts", {}))
 
     mesh_names = {mesh["name"] for mesh in meshes}
     in_meshes = [row for row in existing["shares"] if row["mesh"] in mesh_names]
     other_rows = [row for row in in_meshes if row["node"] != own_id]
     own_rows = [row for row in in_meshes if row["node"] == own_id and row["network"] == net]
     routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status["meshes"]) else []
-    warnings = share_warnings(networks, site_label, other_rows, routes)
+    warnings = [*conflicts, *share_warnings(networks, site_label, other_rows, routes)]
     is_new = not any(row["site"] == site_label or not row["site"] for row in own_rows)  # IPv6 subnets have no site.
     warn(warnings, is_new)
 
@@ -131,6 +135,22 @@ def _check_no_conflict(
         if not is_same_network and mapped_subnet and mapped_subnet in (row["network"], row["range"]):
             message = f"{mapped_subnet} already leads to {row['network']} at {row['site'] or row['name']}"
             raise LocalError("range-taken", message, "choose other addresses with --as")
+
+
+def _without_conflicts(
+    meshes: Sequence[MeshOfShare], conflicts: Mapping[str, ProblemRow]
+) -> tuple[list[MeshOfShare], list[Problem]]:
+    """The meshes in which the subnet would be offered, and why not in the others. Raises `LocalError` if in none."""
+    usable = []
+    problems = []
+    for mesh in meshes:
+        if row := conflicts.get(mesh["id"]):
+            problems.append(Problem(row["code"], f"in {mesh['name']}, {row['message']}", row["hint"]))
+        else:
+            usable.append(mesh)
+    if not usable:
+        raise LocalError(problems[0].code, problems[0].message, f"{problems[0].hint}, then run this again")
+    return usable, problems
 
 
 def _check_is_no_service(services: Sequence[ServiceAddressRow], meshes: Sequence[MeshOfShare], site: str) -> None:
@@ -199,8 +219,8 @@ def _why_unpublished(ask: Ask, net: str, withheld: Sequence[WithheldShare]) -> l
     """Why the subnet is not advertised. A problem in `status` has no subnet field, so its message is searched."""
     problems = ask(STATUS({}))["problems"]
     about_subnet = [each for each in problems if mentions_subnet(each["message"], net)]
-    if about_subnet:
-        return about_subnet
+    if causes := about_subnet or disk_failures(problems):
+        return causes
 
     reasons = [f"{net} is not offered in {row['mesh']}: {row['reason']}" for row in withheld]
     if not reasons:

@@ -88,6 +88,10 @@ class CheckedMember(TypedDict):
     is_guest: bool
 
 
+GUEST_READS_MESH = (
+    "a guest who joins as a member can read the whole mesh: the names, owners and public addresses of all "
+    "machines, the access rules, and the reasons for evictions"
+)
 CHECK_MEMBER = Command(
     "check-member", AdmissionArguments, CheckedMember, "Validate the terms of a new member.", actor="mesh"
 )

@@ -15,6 +15,7 @@ from smeg.commands.values import (
     MeshName,
     NodeName,
     OfflineInMesh,
+    ProblemRow,
 )
 
 NetworkText = Annotated[str, Constraints("subnet", example="192.168.1.0/24")]
@@ -97,6 +98,8 @@ class ShareList(TypedDict):
     meshes: list[MeshOfShare]
     default_site: NotRequired[str]
     """With `site` in the request: that name, followed by the start of this node's id if it is another's site."""
+    conflicts: NotRequired[dict[str, ProblemRow]]
+    """With `site` in the request: by the id of a mesh, why the networks would not be offered there at that site."""
     service_addresses: list[ServiceAddressRow]
     """The services with failover. Their addresses are not among `shares` and `withheld`."""
 

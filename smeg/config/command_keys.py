@@ -159,6 +159,8 @@ def _alert_delay(value: str | None) -> int:
 
 def _selectors(options: Options, name: str) -> tuple[str, ...]:
     value = options.get(name) or []
+    if isinstance(value, str) and "," in value:
+        raise OptionError(name, f"{name} is a list without brackets", f"[{value[:200]}]")
     texts = [value] if isinstance(value, str) else value
     if len(texts) > MAX_ALERT_SELECTORS:
         raise OptionError(name, f"{name} has {len(texts)} values", f"at most {MAX_ALERT_SELECTORS}")
@@ -185,7 +187,9 @@ def _is_none(value: str | None) -> bool:
 
 
 def exit_choice(value: str | None) -> str:
-    """`ANY_EXIT`, `NO_EXIT`, or the name or id of a member. Empty means that the key is not set."""
+    """`ANY_EXIT`, `NO_EXIT`, or the name, DNS name or id of a member. Empty means that the key is not set."""
+    if value and "." in value:
+        return _dns_name(value)
     text = optional_label(value)
     if text in _EXIT_ALIASES:
         return _EXIT_ALIASES[text]
@@ -193,6 +197,17 @@ def exit_choice(value: str | None) -> str:
         return ANY_EXIT if notation.read_boolean(text) else NO_EXIT
     except ValueError:
         return text
+
+
+def _dns_name(value: str) -> str:
+    """`NODE.MESH`, or `NODE.MESH.ZONE`. `Config.exit_zone_mistake` checks the zone."""
+    try:
+        labels = [label(each) for each in normalised_text(value).removesuffix(".").split(".")]
+    except ValueError:
+        raise ValueError(f"is {short_repr(value)}") from None
+    if len(labels) < 2 or all(map(str.isdecimal, labels)):
+        raise ValueError(f"is {short_repr(value)}, which is not like paris or paris.home.smeg")
+    return ".".join(labels)
 
 
 def exit_exception(value: str | None) -> str:

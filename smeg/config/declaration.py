@@ -22,6 +22,8 @@ class ValueType(Struct, frozen=True):
     """Validates a list as a whole, after each item has been validated."""
     named_lists: tuple[tuple[str, tuple[object, ...]], ...] = (("none", ()),)
     """Each word that stands for a whole list, with that list."""
+    takes_networks: bool = False
+    """Whether an address without a length means a network of that one address."""
 
 
 class Key(Struct, frozen=True):
@@ -76,4 +78,5 @@ ROUTE_FILTER = ValueType(
     "all, none, or a list of IPv6 or IPv4 prefixes, with ! before those to exclude",
     prefix_rule,
     named_lists=(("all", ALL_ROUTES), ("none", NO_ROUTES)),
+    takes_networks=True,
 )

@@ -16,7 +16,7 @@ from smeg.model.per_mesh_config import unmatched_keys
 def lint(text: str, source: str, meshes: Mapping[str, str] | None) -> list[str]:
     """Returns `FILE:LINE: text` warnings. `meshes` maps the ids of this node's meshes to their names, if known."""
     parsed = read(text)
-    warnings = []
+    warnings = list(parsed.warnings)
     for endpoint in parsed.values.get("metrics_listen", ()):
         if ip_address(endpoint.host).is_unspecified:
             warning = "metricsListen: every address of this host serves the metrics to anyone who can reach it"
@@ -29,6 +29,9 @@ def lint(text: str, source: str, meshes: Mapping[str, str] | None) -> list[str]:
                 warnings.append((line, f'{path}: {monitor} counts every post as a success, also "nas is offline"'))
     warnings += ((parsed.lines[name], warning) for name, warning in overruled_keys(parsed.values).items())
     if meshes is not None:
+        exit_mesh = parsed.values.get("exit_use", "").split(".")[1:2]
+        if exit_mesh and exit_mesh[0] not in meshes.values():
+            warnings.append((parsed.lines["exitUse"], f"exitUse: this node is in no mesh called {exit_mesh[0]}"))
         for name in unmatched_keys(parsed.meshes, meshes):
             near = get_close_matches(name, meshes.values(), 1)
             suggestion = f" (did you mean {near[0]}?)" if near else ""

@@ -10,8 +10,8 @@ from smeg.documents.endpoints import Endpoint
 _PROXY_KEY = r"(?i)(^|[ _])proxy:"
 _PROXY_PASSWORD = r"(?i)(proxy: \W*(?:\w+://)?[^\s:]+:)(?:.*@|\S+)"
 """The group ends with `USER:`. The rest is the password, up to the last `@`, or up to a space if that was cut off."""
-_URL = r"(?i)(https?://)(?![;,] )\S+"
-"""The group is the scheme. A bare scheme in a sentence (`https://, `) does not match."""
+_URL = r"(?i)(https?://)(?![;,)] |\);)\S+?(?=['\"]?[;,]?(?:\s|$))"
+"""The group is the scheme. A bare scheme in a sentence (`https://, `) does not match, nor does a closing quote."""
 
 
 @dataclass(frozen=True, slots=True)

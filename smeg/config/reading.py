@@ -11,9 +11,9 @@ from smeg.config.declaration import Key
 from smeg.config.foreign_keys import NO_LONGER_USED, OTHER_VPN_KEYS
 from smeg.config.keys import KEYS, MAX_FILE_LENGTH, MAX_MESHES, MESHES, PER_MESH_KEYS
 from smeg.config.options import OptionError
-from smeg.config.values import label
+from smeg.config.values import label, missing_length_warning
 from smeg.config.yaml_nodes import is_empty, line_of, scalar, shown_key
-from smeg.config.yaml_reader import YamlReader, read_with_diagnostics
+from smeg.config.yaml_reader import DID_YOU_MEAN, YamlReader, read_with_diagnostics
 
 _MAX_SUGGESTIONS = 50
 """How many unknown keys get a "did you mean". The fuzzy search is slow."""
@@ -45,6 +45,7 @@ class ParsedFile(YamlReader):
         self.lines_in_mesh: dict[str, dict[str, int]] = {}
         self.item_lines: dict[str, dict[object, int]] = {}
         """By the path of a key that takes a list, the line of each of its values."""
+        self.warnings: list[tuple[int, str]] = []
         self._suggestions_left = _MAX_SUGGESTIONS
         root = self._root(MAX_FILE_LENGTH, _EXPECTED_SYNTAX)
         if root is not None:
@@ -107,6 +108,11 @@ class ParsedFile(YamlReader):
 
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         for item in nodes:
+            if values := _joined_values(key, item):
+                self._report_joined(key, path, item, values, is_in_list=item is not node)
+                continue
+            if key.type.takes_networks:
+                self._warn_of_missing_lengths(path, item)
             for value in self._item(key, path, item):  # One, or none after an error.
                 if value in lines:
                     mistake = f"has a value twice; the first is on line {lines[value]}"
@@ -123,6 +129,21 @@ class ParsedFile(YamlReader):
             except ValueError as error:
                 self.add_mistake(line_of(node), path, str(error), key.type.expected)
         return tuple(found)
+
+    def _report_joined(self, key: Key, path: str, node: Node, values: list[str], is_in_list: bool) -> None:
+        if len(values) > key.max_values:
+            self.add_mistake(line_of(node), path, f"has {len(values)} values", f"at most {key.max_values}")
+        elif is_in_list:
+            self.add_mistake(line_of(node), path, f"has {len(values)} values in one item", "an item for each value")
+        else:
+            items = ", ".join(each if re.fullmatch(r"\w[\w.:/-]*(?<!:)", each) else f"'{each}'" for each in values)
+            self.add_mistake(line_of(node), path, "is a list without brackets", f"{DID_YOU_MEAN} [{items}]?")
+
+    def _warn_of_missing_lengths(self, path: str, item: Node) -> None:
+        nodes = [value for _, value in item.value] if isinstance(item, MappingNode) else [item]
+        for node in nodes:
+            if isinstance(node, ScalarNode) and (warning := missing_length_warning(node.value)):
+                self.warnings.append((line_of(node), f"{path}: {warning}"))
 
     def _item(self, key: Key, path: str, node: Node) -> list[object]:
         """The value of a list item, which may be a mapping of options. Empty after recording an error."""
@@ -151,6 +172,25 @@ class ParsedFile(YamlReader):
         if suggestion:
             expected = f"a key of the configuration (did you mean {suggestion}?)"
         self.add_mistake(line, prefix + shown_key(name), "is not a key", expected)
+
+
+def _joined_values(key: Key, node: Node) -> list[str]:
+    """The values in a text that is invalid only because it has several of them. Otherwise empty."""
+    if not isinstance(node, ScalarNode):
+        return []
+    separator = "," if "," in node.value else r"\s"
+    values = [each.strip() for each in re.split(separator, node.value) if each.strip()]
+    if len(values) < 2 or _is_valid(key, node.value):
+        return []
+    return values if all(_is_valid(key, each) for each in values) else []
+
+
+def _is_valid(key: Key, text: str) -> bool:
+    try:
+        key.type.check(text)
+    except ValueError:
+        return False
+    return True
 
 
 def _option_value(name: str, node: Node) -> str | list[str] | None:

@@ -13,6 +13,7 @@ from difflib import get_close_matches
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from pathlib import Path
 from unicodedata import normalize
+from urllib.parse import urlsplit
 
 from smeg.model.host_setup.hooks import Command, parse_command
 from smeg.model.routes.route_policy import PrefixRule
@@ -64,15 +65,18 @@ def parse_public_endpoint(text: str) -> HostPort:
 
 def parse_host_and_port(text: str, lowest_port: int = 1) -> HostPort:
     """Like `parse_public_endpoint`, but accepts any address."""
+    if "://" in text:
+        raise ValueError(f"is a URL{_url_suggestion(text)}")
+    if meant := _with_colon_before_port(text):
+        raise ValueError(f"{short_repr(text)} has no colon before its port (did you mean {meant}?)")
+
     is_bare_ipv6 = text.count(":") > 1 and not text.startswith("[")
     if is_bare_ipv6:
         return HostPort(str(parse_address(text)))
 
     found = _ENDPOINT.fullmatch(text)
     if found is None:
-        scheme, slashes, after_scheme = text.partition("://")
-        suggestion = f" (write it without {scheme}://)" if slashes and after_scheme else ""
-        raise ValueError(f"{short_repr(text)} is not an endpoint{suggestion}")
+        raise ValueError(f"{short_repr(text)} is not an endpoint")
 
     digits = found["port6"] or found["port"]
     port = int(digits) if digits else None
@@ -93,6 +97,28 @@ def parse_host_and_port(text: str, lowest_port: int = 1) -> HostPort:
         if len(host) > 253 or not all(dns_labels.LABEL.fullmatch(part) for part in host.split(".")):
             raise ValueError(f"{short_repr(text)} is neither an address nor a host name")
     return HostPort(host, port)
+
+
+def _url_suggestion(text: str) -> str:
+    """Quotes only the host and the port, because the login and the path of a URL may be secret."""
+    with suppress(ValueError):
+        url = urlsplit(text)
+        has_cut_login = "@" in url.path + url.query + url.fragment
+        if url.hostname and not has_cut_login:
+            host = parse_host_and_port(url.hostname).host
+            return f" (did you mean {HostPort(host, url.port)}?)"
+    return ""
+
+
+def _with_colon_before_port(text: str) -> HostPort | None:
+    """The endpoint that is meant by `HOST#PORT` as dnsmasq writes it, `HOST@PORT` as unbound does, or `HOST PORT`."""
+    found = re.fullmatch(r"([^#@ ]+)[#@ ]([0-9]{1,5})", text)
+    if found is None:
+        return None
+    try:
+        return HostPort(parse_host_and_port(found[1]).host, int(found[2]))
+    except ValueError:
+        return None
 
 
 def _looks_like_address(host: str) -> bool:
@@ -122,6 +148,9 @@ def _address_suggestion(text: str) -> str:
     if last.isdecimal() and len(last) == 5:  # Too long for a group of an IPv6 address, so probably a port.
         with suppress(ValueError):
             return f" (did you mean [{IPv6Address(before)}]:{last}?)"
+    if with_port := re.fullmatch(r"([0-9.]+|\[.+\])[:#@][0-9]{1,5}", text):
+        with suppress(ValueError):
+            return f" (did you mean {ip_address(with_port[1].strip('[]'))}, without the port?)"
     return ""
 
 
@@ -286,6 +315,17 @@ def parse_granted_prefix(text: str) -> IPv4Network | IPv6Network:
         raise ValueError(f"is {short_repr(text)}{_prefix_suggestion(text)}") from None
 
 
+def missing_length_warning(text: str) -> str:
+    """A warning if the text is a single address that looks like the start of a subnet. Otherwise empty."""
+    try:
+        address = ip_address(text.strip().removeprefix("!").lstrip())
+        subnet = ip_network(f"{address}/{24 if address.version == 4 else 64}")
+    except ValueError:
+        return ""
+    single = ip_network(address)
+    return f"{address} has no length, so it is one address; write {subnet} for the subnet, or {single} to confirm"
+
+
 def _is_ipv4(text: str) -> bool:
     return re.fullmatch(r"[0-9.]+/[0-9]+", text) is not None
 
@@ -340,6 +380,8 @@ def listening_endpoint(value: str | None) -> HostPort:
 
 def dns_server(value: str | None) -> HostPort:
     """An IP address, with port 53 unless another port is given."""
+    if re.match(r"(?i)\s*(https|tls|quic|h3|sdns)://", value or ""):
+        raise ValueError("is the URL of an encrypted DNS server, but only plain DNS is supported")
     found = parse_public_endpoint(normalised_text(value))
     return _require_address_and_port(HostPort(found.host, found.port or 53), value)
 

@@ -49,6 +49,8 @@ def with_variables(config: Config, environ: Mapping[str, str]) -> Config:
 
     if config.state_dir == config.runtime_dir:
         mistakes.append("SMEG_RUNTIME_DIR: is the same folder as stateDir; expected a separate folder")
+    if "SMEG_EXIT_USE" in given_variables(environ) and config.exit_zone_mistake:
+        mistakes.append(f"SMEG_EXIT_USE: {config.exit_zone_mistake}")
     if mistakes:
         hint = "correct these environment variables; `smeg-cli manual configuration` explains every key"
         raise LocalError("bad-configuration", without_passwords("\n".join(mistakes)), hint)

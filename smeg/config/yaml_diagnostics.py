@@ -27,6 +27,9 @@ _RESERVED = "!&*%@`|>,]}"
 _BRACKETED = r"\[[^\[\]]*\]|\{[^{}]*\}"
 _RESERVED_IN_LIST = r"\[(?:.*,)? *[!&*%@`]"
 _FURTHER_KEY = r"(?:\[[^\[\]]*\]|[^\s,'\"\[{]+), *[\w-]+: "
+NAME_PREFIX = "tag|user|site|mesh"
+"""The words that stand before a colon within one value, as in `tag:staff`."""
+_SPACE_AFTER_PREFIX = rf"[\w-]: +(?P<prefix>{NAME_PREFIX}): +(?P<name>[\w.-]+)"
 _WRONG_SEPARATOR = r"(?P<key>[\w-]+)[ ]*(?P<sign>[:=\uff1a])[ ]*(?P<value>[^\s:].*)"
 
 
@@ -68,6 +71,10 @@ def _diagnose_line(line: str) -> Diagnosis | None:
         return None
     if "\t" in found["indent"]:
         return Diagnosis("the line begins with a tab", "spaces: YAML does not allow tabs there")
+    unquoted = re.sub(_QUOTED, "''", line[: found.end("value")])
+    if spaced := re.search(_SPACE_AFTER_PREFIX, unquoted):
+        prefix, name = spaced["prefix"], spaced["name"][:60]
+        return Diagnosis(f"{prefix}: {name} has a space after its colon", f"{prefix}:{name}")
     key = found["key"]
     value = found["value"]
     if key is None:

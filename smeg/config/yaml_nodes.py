@@ -5,9 +5,9 @@ from collections.abc import Callable
 from contextlib import suppress
 
 import yaml
-from yaml.nodes import Node, ScalarNode, SequenceNode
+from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from smeg.config.yaml_diagnostics import LINE_BREAK, diagnose
+from smeg.config.yaml_diagnostics import LINE_BREAK, NAME_PREFIX, diagnose
 from smeg.config.yaml_structure import Finding, missing_colon, missing_comma, unmatched_bracket, wrong_indentation
 from smeg.util.notation import short_repr
 from smeg.util.text_decoding import UNDECODED, encoding_problem, with_straight_quotes
@@ -120,7 +120,7 @@ def explain_non_mapping(text: str, node: Node, expected: str, subject: str = "")
 def scalar(node: Node) -> str | None:
     """The text of a scalar as the user wrote it, ignoring YAML's implicit types. None for null. Raises `ValueError`."""
     if not isinstance(node, ScalarNode):
-        raise ValueError(f"is {describe_node(node)}")
+        raise ValueError(f"is {describe_node(node)}{_suggestion_without_space(node)}")
     if is_empty(node):
         return None
     if node.tag not in _SCALARS:
@@ -137,6 +137,16 @@ def scalar(node: Node) -> str | None:
     if mistake := encoding_problem(text):
         raise ValueError(mistake)
     return text
+
+
+def _suggestion_without_space(node: Node) -> str:
+    """To YAML, the items of `[tag: staff]` and `[80: 8080]` are mappings."""
+    if isinstance(node, MappingNode):
+        match node.value:
+            case [(ScalarNode(value=key), ScalarNode(value=value))]:
+                if re.fullmatch(rf"({NAME_PREFIX}|[0-9]{{1,5}}):[\w.-]{{1,63}}", f"{key}:{value}"):
+                    return f" (did you mean {key}:{value}, without the space?)"
+    return ""
 
 
 def is_empty(node: Node) -> bool:

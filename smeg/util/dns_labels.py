@@ -31,7 +31,9 @@ def label(text: str) -> str:
 
 def did_you_mean(text: str) -> str:
     """A suffix for an error message, such as ` (did you mean my-home?)`. Empty if no valid label is close."""
-    suggestion = re.sub(r"[\W_]+", "-", text.lower()).strip("-")
+    is_name_in_mesh = text.lower().removesuffix(".").endswith(".smeg")
+    meant = text.partition(".")[0] if is_name_in_mesh else text
+    suggestion = re.sub(r"[\W_]+", "-", meant.lower()).strip("-")
     return f" (did you mean {suggestion}?)" if suggestion != text and is_label(suggestion) else ""
 
 

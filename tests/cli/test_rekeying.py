@@ -57,6 +57,7 @@ def test_an_old_key_has_ended_once_an_admin_has_signed_that(daemon: CannedDaemon
     assert done.exit_code == 0
     assert "fd00::2 no longer works in paris" in done.stderr
     daemon.answers["members"] = {"members": [{**own, "former_address": "fd00::2"}]}
+    daemon.answers["status"] = {}
     late = run(daemon, "--timeout", "1s", "rotate-key", "paris", "--end-old")
     assert late.exit_code == 1
     assert "boss has not signed" in late.stderr
@@ -78,3 +79,13 @@ def test_members_with_the_same_name_are_all_pinged(daemon: CannedDaemon, monkeyp
     daemon.answers["members"] = {"members": [{"name": "pi", "address": f"fd00::{n}", "state": "alive"} for n in (7, 8)]}
     result = json.loads(run(daemon, "--json", "rotate-key", "paris", "--timeout", "500ms").stdout)
     assert (result["reached"], result["silent"]) == (["pi"], ["pi"])
+
+
+@pytest.mark.parametrize("options", [(), ("--end-old",)])
+def test_no_admin_is_blamed_for_a_full_disk(daemon: CannedDaemon, options: tuple[str, ...]) -> None:
+    daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::4", "former": "fd00::2", "signer": "boss"}
+    daemon.answers["list-meshes"] = {"meshes": [PARIS]}
+    daemon.answers["members"] = {"members": [{"self": True, "former_address": "fd00::2"}]}
+    daemon.answers["status"] = {"problems": [{"code": "store-failed", "message": "No space left", "hint": "free some"}]}
+    said = run(daemon, "--timeout", "200ms", "rotate-key", "paris", *options).stderr
+    assert ("No space left" in said, "boss" in said) == (True, False)

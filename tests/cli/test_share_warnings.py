@@ -98,3 +98,18 @@ def test_a_person_is_asked_first(daemon: CannedDaemon, typed: str, options: tupl
         os.close(terminal)
         assert (command.wait(LONG) == 0, bool(asked(daemon, "share"))) == (is_shared, is_shared), output
     assert ("anyway?" in output) == bool(typed)
+
+
+def test_a_subnet_that_would_be_blocked_is_refused_before_any_change(daemon: CannedDaemon) -> None:
+    answer(daemon, False, row("b", "rome") | {"network": "192.168.0.0/16"})
+    daemon.answers["shares"]["conflicts"] = {"home-id": {"code": "subnet-conflict", "message": "why", "hint": "ask"}}
+    result = run(daemon, "share", OFFICE)
+    assert (result.exit_code, "why" in result.stderr, "this takes" in result.stderr) == (1, True, False)
+    assert asked(daemon, "share") == asked(daemon, "grant") == []
+
+
+def test_an_address_that_looks_like_a_subnet_is_questioned(daemon: CannedDaemon) -> None:
+    answer(daemon, False)
+    daemon.answers["shares"]["meshes"] = []
+    assert "write 192.168.1.0/24 for the subnet" in run(daemon, "share", "192.168.1.0").stderr
+    assert asked(daemon, "shares")[-1]["networks"] == ["192.168.1.0/32"]

@@ -76,7 +76,7 @@ WRONG = {
     "publicEndpoint: '192.0.2.1": "1: .*no closing quote",
     "publicEndpoint: 2001:db8::7:51800": r"1: .*did you mean \[2001:db8::7\]:51800\?",
     "publicEndpoint: 192.168.001.010": r"1: .*did you mean 192\.168\.1\.10\?",
-    "publicEndpoint: https://paris.example.org": "1: .*without https://",
+    "publicEndpoint: https://paris.example.org": "1: .*did you mean paris.example.org",
     "name:paris": "1: .*no space after its colon; expected name: paris",
     "mtu: 1400\nname:paris": "2: .*no space after its colon; expected name: paris",
     "meshes:\n  home:\n    acceptDefaults:true": "3: meshes.home: .*no space after its colon",

@@ -104,3 +104,12 @@ def test_neither_an_ambiguous_name_nor_an_id_is_pinned(world: Meshes) -> None:
     assert world.daemons["user"].table.exit_match.meshes == ()
     switch(world, user=uses(id_of("paris")))
     assert world.daemons["user"].table.exit_match.meshes == ()
+
+
+@pytest.mark.parametrize(("mesh", "chosen"), [("a", {"user": "paris"}), ("b", {"user": "namesake"}), (None, {})])
+def test_a_dns_name_chooses_only_in_its_mesh(world: Meshes, mesh: str | None, chosen: dict[str, str]) -> None:
+    add_namesake(world, "b")
+    name = f"paris.{mesh or 'other'}.smeg"
+    switch(world, user=uses(name))
+    assert (used(world), problems(world)) == (chosen, [])
+    assert world.daemons["user"].table.exit_match.name == name, "the pin is stored under this name"

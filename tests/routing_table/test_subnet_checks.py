@@ -10,6 +10,7 @@ from smeg.config.configuration import parse
 from smeg.model.addressing.ipv4 import parse_mapped, unmapped
 from smeg.model.routes import shares
 from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.subnet_checks import SubnetChecks
 from smeg.util.replacing import replace
 from tests.helpers.builders import WALL, grant
 from tests.routing_table.routed_meshes import Daemon, Meshes
@@ -139,3 +140,19 @@ def test_a_mapped_subnet_takes_no_addresses_either(world: Routers, earlier: str,
     vias = {route.via for route in world.laptop.routes[world.id].ipv4 if route.prefix.subnet_of(parse_mapped(earlier))}
     assert vias == {world.daemons["cloud"].key}
     assert (world.is_offered(LAN), home.problems[world.id]) == (True, [code])
+
+
+@NESTED
+def test_a_conflict_is_foreseen_before_the_subnet_is_allowed(world: Routers, wide: str, narrow: str) -> None:
+    world.join("cloud", wide)
+    subnet = ip_network(narrow)
+    wanted = shares.Share(subnet, "laptop") if subnet.version == 4 else subnet
+
+    def foreseen():
+        facts = world.laptop.table._meshes[world.id].facts
+        return SubnetChecks(world.laptop.key).foresee(wanted, facts, RoutePolicy(), "a")
+
+    assert f"out of {wide} of cloud" in foreseen().message
+    world.tag("a", "laptop", shares.NESTING_TAG)
+    world.wait()
+    assert foreseen() is None

@@ -10,7 +10,7 @@ from actors.mesh.command_handlers import handles
 from actors.mesh.context import MeshContext
 from actors.mesh.devices.better_peer import has_public_peer
 from actors.mesh.newcomers import plan_member
-from smeg.commands.invitations import CHECK_MEMBER, MEMBER_NEEDED, AdmissionArguments, CheckedMember
+from smeg.commands.invitations import CHECK_MEMBER, GUEST_READS_MESH, MEMBER_NEEDED, AdmissionArguments, CheckedMember
 from smeg.errors import LocalError
 from smeg.model.settings.owners import GUEST, is_owner_id
 from smeg.util.notation import duration_text
@@ -31,15 +31,11 @@ def check_guest_member(context: MeshContext, request: AdmissionArguments, tags: 
     if _has_member(context, set(filter(is_owner_id, tags))):
         return
 
-    message = (
-        "a guest who joins as a member can read the whole mesh: the names, owners and public addresses of all "
-        "machines, the access rules, and the reasons for evictions"
-    )
     if has_public_peer(context.directory, context.publisher.writer.wanted):
         hint = f"give the guest a WireGuard file instead: `{_device_command(request)}`; or add --member to accept that"
     else:
         hint = "add --member to accept that; for a WireGuard file instead, the mesh has no public peer online"
-    raise LocalError(MEMBER_NEEDED, message, hint)
+    raise LocalError(MEMBER_NEEDED, GUEST_READS_MESH, hint)
 
 
 def _has_member(context: MeshContext, owner_ids: set[str]) -> bool:

@@ -10,7 +10,7 @@ from smeg.cli.guest_warning import warn_of_tunnels_lost_to_guest
 from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.membership.removal_warnings import report_cancelled_tokens, warn_of_lost_devices
 from smeg.cli.mesh_of_machine import mesh_of_machine
-from smeg.cli.network_parameters import prefix, tag
+from smeg.cli.network_parameters import ordinary_tag, prefix, tag
 from smeg.cli.outdated_devices import noting_outdated_devices
 from smeg.cli.output import local_time, name_and_id
 from smeg.cli.parameters import NODE, ReplaceableArgument, owner_option
@@ -23,7 +23,7 @@ from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
 from smeg.commands.members import RoleName
 from smeg.commands.owners import ChangedReach, ReachChange
 from smeg.model.devices.device_list import NEVER
-from smeg.model.settings.owners import ordinary_tags, owner_of
+from smeg.model.settings.owners import is_reserved, ordinary_tags, owner_of
 
 
 @click.command()
@@ -33,7 +33,7 @@ from smeg.model.settings.owners import ordinary_tags, owner_of
               help="A subnet that NODE may share or advertise; can be repeated.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="Allow NODE to be an exit node.")
 @click.option("--role", type=click.Choice(["peer", "client"]), help="With client, NODE can no longer be a peer.")
-@click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for NODE; can be repeated.")
+@click.option("--tag", "tags", type=ordinary_tag, multiple=True, help="An ACL tag for NODE; can be repeated.")
 @click.option("--lasts", type=LASTS,
               help="End the access of NODE after this time, such as 30d or 6mo, on a date, or `never`.")  # fmt: skip
 @owner_option
@@ -144,7 +144,7 @@ def _show_permissions(request: GrantRequest, result: NodePermissions) -> None:
     if request.get("tags"):
         tags = ", ".join(ordinary_tags(result["tags"])) or "none"
         report("done", f"the tags of {member}: {tags}")
-    if request.get("owner"):
+    if request.get("owner") or any(map(is_reserved, request.get("tags") or ())):
         owner = owner_of(result["tags"])
         report("done", f"{member} belongs to {owner.name}" if owner else f"{member} has no owner")
     if request.get("lasts") or request.get("never_expires"):

@@ -12,7 +12,7 @@ from click.core import ParameterSource
 
 from smeg.cli.expiry_parameters import lasts_option, set_lasts
 from smeg.cli.guest_warning import warn_of_tunnels_lost_to_guest
-from smeg.cli.network_parameters import prefix, tag
+from smeg.cli.network_parameters import ordinary_tag, prefix
 from smeg.cli.output import local_time
 from smeg.cli.parameters import Duration, mesh_argument, one_of, output_option, owner_option
 from smeg.cli.program import report, report_with_hint, show_done, with_settings
@@ -46,7 +46,7 @@ from smeg.util.notation import duration_text
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A subnet that the new node may share or advertise; can be repeated.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="Allow the new node to be an exit node.")
-@click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for the new node; can be repeated.")
+@click.option("--tag", "tags", type=ordinary_tag, multiple=True, help="An ACL tag for the new node; can be repeated.")
 @click.option("--ephemeral", is_flag=True,
               help="For short-lived machines: they leave when stopped, and are hidden while offline.")  # fmt: skip
 @click.option("--via", multiple=True, metavar="HOST[:PORT]",

@@ -11,7 +11,7 @@ from ipaddress import ip_network
 
 import click
 
-from smeg.cli.network_parameters import network
+from smeg.cli.network_parameters import network, network_to_share
 from smeg.cli.outdated_devices import noting_outdated_devices
 from smeg.cli.output import Cell, show_rows
 from smeg.cli.parameters import name
@@ -25,8 +25,8 @@ from smeg.problems.routes import CONTAINERS_BLOCKED
 
 
 @click.command()
-@click.argument("net", type=network, metavar="NETWORK")
-@click.option("--as", "mapped_subnet", type=network, metavar="RANGE",
+@click.argument("net", type=network_to_share, metavar="NETWORK")
+@click.option("--as", "mapped_subnet", type=network_to_share, metavar="RANGE",
               help="Also map NETWORK to this subnet (1:1 NAT), in case it overlaps with another site's.")  # fmt: skip
 @click.option("--site", type=name,
               help="A name for an IPv4 subnet's location. Default: its present site, or the name of this "

@@ -16,7 +16,7 @@ import click
 from smeg.cli.expiry_parameters import lasts_option, set_lasts
 from smeg.cli.interrupts import signals_as_interrupts
 from smeg.cli.network.dns_wait import await_names, dns_names
-from smeg.cli.network_parameters import member_ipv4, prefix, tag
+from smeg.cli.network_parameters import member_ipv4, ordinary_tag, prefix
 from smeg.cli.over_ssh import common
 from smeg.cli.over_ssh.local_setup import bring_up, needs_up
 from smeg.cli.parameters import name as name_type
@@ -35,10 +35,10 @@ from smeg.client.ssh.accounts import ssh_accounts
 from smeg.client.ssh.connection import log_in
 from smeg.client.ssh.destinations import with_default_port
 from smeg.client.ssh.settings import Setting, as_options
-from smeg.commands.invitations import CHECK_MEMBER, AdmissionArguments
+from smeg.commands.invitations import CHECK_MEMBER, GUEST_READS_MESH, MEMBER_NEEDED, AdmissionArguments
 from smeg.commands.members import RoleName
 from smeg.commands.values import MeshName
-from smeg.errors import SmegError, suppress_codes
+from smeg.errors import LocalError, SmegError, suppress_codes
 from smeg.model.settings.owners import GUEST, owner_tag
 
 _MAX_PARALLEL = 16
@@ -69,7 +69,8 @@ class _MemberOptions(TypedDict):
 @click.option("--name", type=name_type, metavar="NAME", help="The name of the new member. Default: its host name.")
 @click.option("--ipv4-address", type=member_ipv4, metavar="ADDRESS",
               help="The IPv4 address of the new member. Only the last two octets count.")  # fmt: skip
-@click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for the new members; can be repeated.")
+@click.option("--tag", "tags", type=ordinary_tag, multiple=True,
+              help="An ACL tag for the new members; can be repeated.")  # fmt: skip
 @click.option("--role", type=one_of(["peer", "client"]),
               help="Peers accept connections and relay for others. With client, the new members never do.")  # fmt: skip
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
@@ -106,6 +107,10 @@ def add(
     with signals_as_interrupts(), closing(Builds(packages)) as builds, ExitStack() as connections:
         needs_setup = needs_up(settings, daemon, mesh)
         target_mesh = None if needs_setup else mesh_to_add_to(daemon, mesh or only_mesh(daemon))
+        if target_mesh is None:
+            _check_guest_without_daemon(options)
+        else:
+            _check_guest(daemon, _admission(target_mesh, options))
 
         machines, failures = _prepare_all(builds, destinations, connections, keys)
         if failures:
@@ -116,8 +121,8 @@ def add(
         if target_mesh is None:
             has_created_mesh = bring_up(settings, mesh)
             target_mesh = mesh_to_add_to(daemon, mesh or only_mesh(daemon))
+            _check_guest(daemon, _admission(target_mesh, options))
         admission = _admission(target_mesh, options)
-        _check_guest(daemon, admission)
         request = AddRequest(daemon, target_mesh, admission, options["name"], options["ipv4_address"])
         results = _run_all(request, {host: AddJob(request, machine) for host, machine in machines.items()})
         _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
@@ -159,6 +164,12 @@ def _check_guest(daemon: LocalNode, admission: AdmissionArguments) -> None:
     if may_be_guest:
         with suppress_codes("unknown-command"):  # An older daemon checks only when it creates the token.
             daemon.ask(CHECK_MEMBER(admission))
+
+
+def _check_guest_without_daemon(options: _MemberOptions) -> None:
+    """A guest with an owner may have a member already, which only the daemon knows."""
+    if GUEST in options["tags"] and not options["member"] and not options["owner"]:
+        raise LocalError(MEMBER_NEEDED, GUEST_READS_MESH, "add --member to accept that")
 
 
 def _conclude(settings: CliSettings, mesh: MeshName | None, results: _Results, *, changed: bool) -> int:

@@ -4,6 +4,7 @@ import math
 import time
 
 from smeg.cli.settings import CliSettings
+from smeg.client.disk_failures import require_working_disk
 from smeg.client.pings import MAX_PINGED, ping_all
 from smeg.client.polling import poll_for
 from smeg.commands.members import MEMBERS
@@ -45,6 +46,7 @@ def ping_members(
                 break
 
     if not others and not reached:
+        require_working_disk(settings.ask)
         message = f"this machine has joined, but knows no other member after {seconds:.0f} s"
         raise LocalError("no-answer", message, "see `smeg-cli status`")
     silent = {address: name for address, name in others.items() if address not in reached}

@@ -8,6 +8,7 @@ from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.cli.setup.join_or_create import MeshSetup, existing_mesh, join
 from smeg.client.configuring import config_or_defaults
+from smeg.client.disk_failures import require_working_disk
 from smeg.client.polling import poll_for
 from smeg.client.sign_on_client import SignOnClient
 from smeg.commands.node import STATUS
@@ -58,4 +59,5 @@ def _await_extension(settings: CliSettings, mesh: str, url: str) -> MeshSetup:
         has_old_lease = ACCESS_ENDING.code in codes or MEMBERSHIP_EXPIRED.code in codes
         if status["meshes"][0]["state"] == "active" and not has_old_lease:
             return existing_mesh(status["meshes"][0], has_joined=False)
+    require_working_disk(settings.ask)
     raise LocalError("no-answer", "the new lease has not reached this machine yet", "see `smeg-cli status`")

@@ -116,13 +116,18 @@ class RoutePolicy:
     """The `shares` whose site is only this node's name, and may differ in each mesh (`default_site.py`)."""
     exit_meshes: frozenset[str] = frozenset()
     """The ids of the meshes to which the name in `exitUse` is pinned. Empty if it is not pinned."""
+    exit_domain: str = ""
+    """What follows the node's name in `exitUse`, such as `home.smeg`. Only the mesh of that name has the exit node."""
+
+    def may_name_exit_in(self, mesh_name: str) -> bool:
+        return not self.exit_domain or self.exit_domain.partition(".")[0] == mesh_name
 
     def allows_exit_in(self, mesh: str) -> bool:
         return not self.exit_meshes or mesh in self.exit_meshes
 
     def of(self, mesh: str, name: str) -> MeshPolicy:
         policy = entry_for_mesh(self.meshes, mesh, name) or self.general
-        if not self.allows_exit_in(mesh):
+        if not self.allows_exit_in(mesh) or not self.may_name_exit_in(name):
             policy = replace(policy, accept_defaults=False)
         by_command = mesh in self.bridged and not policy.is_bridge_configured
         return replace(policy, bridge=True) if by_command else policy

@@ -62,8 +62,7 @@ class SubnetChecks:
             self.blocked = new
 
         for prefix in sorted((new & policy.behind) - self.blocked):
-            if holder := self._ipv6_holder(prefix, policy, facts):
-                self._block(prefix, problems.subnet_nested(prefix, *holder, mesh_name, own.record.name))
+            self._check_ipv6_subnet(prefix, policy, facts, mesh_name)
 
         shares = []
         for configured in policy.shares:
@@ -77,6 +76,23 @@ class SubnetChecks:
             if mapped(share.network) not in self.blocked:
                 shares.append(self._with_checked_mapped_subnet(share, facts, mesh_name))
         self.shares = tuple(shares)
+
+    def foresee(
+        self, wanted: Share | IPv6Network, facts: MeshFacts, policy: RoutePolicy, mesh_name: str
+    ) -> Problem | None:
+        """The problem that `update` would find once this node may share `wanted`. Call it on a new object."""
+        self._remember_published(facts, policy)
+        if isinstance(wanted, Share):
+            self._check_real_subnet(wanted, facts, mesh_name)
+            self._with_checked_mapped_subnet(wanted, facts, mesh_name)
+        elif wanted not in self._published:
+            self._check_ipv6_subnet(wanted, policy, facts, mesh_name)
+        return next(iter(self.problems), None)
+
+    def _check_ipv6_subnet(self, prefix: IPv6Network, policy: RoutePolicy, facts: MeshFacts, mesh_name: str) -> None:
+        if holder := self._ipv6_holder(prefix, policy, facts):
+            own_name = facts.members[self._own].record.name
+            self._block(prefix, problems.subnet_nested(prefix, *holder, mesh_name, own_name))
 
     def _remember_published(self, facts: MeshFacts, policy: RoutePolicy) -> None:
         self._published &= policy.offers
