@@ -86,5 +86,5 @@ def test_rules_stay_valid_whatever_names_a_member_takes() -> None:
     world.run(1.0)
     assert signed_names(admin) == {good.name: (node_id(good.key)[:13],)}
     rules = admin.dashboard.rules("demo", admin.runtime.wall())
-    assert len(rules.check(text)["warnings"]) == 2
+    assert len(admin.dashboard.rules_preview("demo", admin.runtime.wall()).check(text)["warnings"]) == 2
     assert rules.why("ops", admin.name, "80")["from"] == good.name

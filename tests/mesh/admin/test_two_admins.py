@@ -116,7 +116,7 @@ def test_a_version_that_the_mesh_never_had_is_refused() -> None:
     admin = world.hosts[0]
     for version in (1, 20261226):
         text = f"# version: {version}\n{text_for(2)}"
-        assert "no such version" in admin.dashboard.rules(MESH, admin.runtime.wall()).check(text)["outdated"]
+        assert "no such version" in admin.dashboard.rules_preview(MESH, admin.runtime.wall()).check(text)["outdated"]
         with pytest.raises(LocalError, match="the mesh has no such version"):
             admin.do("rules-apply", text=text)
         admin.apply(1)
