@@ -269,8 +269,6 @@ class Evaluator(_SideResolver):
 
 
 def _adjust_for_device(verdict: Verdict, device: Entity, destination: Entity, services: Services) -> Verdict:
-    if destination.kind is Kind.INTERNET and verdict.allowed and not device.has_default_route:
-        return replace(verdict, note="the file of this device has no route to the internet; it uses no exit node")
     if destination.kind is Kind.MEMBER and device.via & destination.via:
         verdict = replace(verdict, reached=union((*verdict.reached, *DNS)))
         if not verdict.allowed and services != EVERYTHING and intersection(services, DNS):

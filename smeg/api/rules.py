@@ -9,11 +9,12 @@ from smeg.acl.parser import read
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.client.connections import Breakage, Connections, breakage, connections_of
+from smeg.client.member_verdicts import MemberVerdict, check_on_member
 from smeg.client.rules_undo import preview_previous, restore_previous
 from smeg.client.rules_wait import await_enforcement
+from smeg.client.verdicts import Explained, check_connection
 from smeg.commands.declaration import Http
 from smeg.commands.rules import (
-    ALLOWED,
     MAX_RULES_VERSION,
     MAX_TRIAL_SECONDS,
     PREVIOUS_RULES,
@@ -22,7 +23,6 @@ from smeg.commands.rules import (
     RULES_PREVIEW,
     RULES_REMOVE,
     RULES_UNDO,
-    Allowed,
     AppliedRules,
     ApplyRulesRequest,
     CheckedRules,
@@ -213,9 +213,22 @@ def restore_rules(daemon: Daemon, arguments: RestoreRequest) -> AppliedRules:
 
 
 @operation(router, Http("GET /allowed"))
-def allowed(daemon: Daemon, arguments: Connection) -> Allowed:
-    """Whether the rules let one member reach another, and which rule does."""
-    return daemon.ask(ALLOWED({**arguments, "port": arguments.get("port") or ""}))
+def allowed(daemon: Daemon, arguments: Connection) -> Explained:
+    """Whether the rules allow a connection, which rule does, and what else blocks it."""
+    return check_connection(daemon.ask, arguments)
+
+
+class MemberConnection(InMesh):
+    node: NodeRef
+    destination: NodeRef
+    port: NotRequired[Annotated[str, Constraints(high=40, example="443")]]
+
+
+@operation(router, Http("GET /meshes/{mesh}/members/{node}/allowed"))
+def member_allowed(daemon: Daemon, arguments: MemberConnection) -> MemberVerdict:
+    """The same verdict for a member, with the path that it reports. Needs an admin key, unless it is this node."""
+    node = arguments["node"]
+    return check_on_member(daemon.ask, arguments["mesh"], node, arguments["destination"], arguments.get("port"))
 
 
 _Source = TypedDict("_Source", {"from": NotRequired[NodeRef]})

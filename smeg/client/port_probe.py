@@ -12,6 +12,7 @@ from smeg.acl.parser import INTERNET
 from smeg.acl.services import read_service
 from smeg.client.network_namespace import shares_namespace_with_daemon
 from smeg.client.overlay import Overlay
+from smeg.client.verdicts import Explained, check_connection
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.routes import WHY, Trace
@@ -32,7 +33,7 @@ class ConnectAttempt(TypedDict):
     """The `strerror` text if the result is `failed`, such as "No route to host"."""
 
 
-class PortProbeResult(Allowed):
+class PortProbeResult(Explained):
     tried: list[ConnectAttempt]
     """One attempt for each address of the destination. Empty if nothing was sent."""
     problem: str
@@ -40,14 +41,14 @@ class PortProbeResult(Allowed):
     hint: str
 
 
-def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeResult:
+def probe_port(ask: Ask, connection: Connection, verdict: Explained) -> PortProbeResult:
     """Add the result of a real connection to the verdict of the access rules (ACL), if the source is this machine."""
     result: PortProbeResult = {**verdict, "tried": [], "problem": "", "hint": ""}
     if verdict.get("unserved"):
         return {**result, "hint": "an admin can change the service's ports with `smeg-cli name add --replace`"}
     source = connection.get("source")
     port = connection.get("port")
-    if not port or (source and not _is_this_node(_trace(ask, source))):
+    if not port or verdict["machines"] or (source and not _is_this_node(_trace(ask, source))):
         return result
 
     trace = _trace(ask, connection["destination"])
@@ -67,7 +68,8 @@ def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeR
         addresses = trace["addresses"] or [trace["destination"]]
         with ThreadPoolExecutor() as pool:
             result["tried"] = list(pool.map(lambda address: _try_connect(overlay, address, number), addresses))
-        # Trace again, because the attempts may have revealed that the tunnel is down.
+        # Ask again, because the attempts may have revealed that the tunnel is down, or have brought it up.
+        result = {**result, **check_connection(ask, connection)}
         trace = _trace(ask, connection["destination"]) or trace
 
     if not trace["reached"]:

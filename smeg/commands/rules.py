@@ -8,6 +8,7 @@ is refused until that has been synced. `viewers` are users with read-only access
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
+from smeg.commands.members import PathFields
 from smeg.commands.values import (
     CHANGE_TIMEOUT_SECONDS,
     Changed,
@@ -343,7 +344,25 @@ class Connection(TypedDict):
 _Ends = TypedDict("_Ends", {"from": str, "to": str})
 
 
-class AccessVerdict(_Ends):
+class OwnPath(PathFields):
+    to: NodeName
+
+
+class Findings(TypedDict):
+    """What is known of a connection apart from the rules."""
+
+    blocked: NotRequired[str]
+    """Why it fails although the rules allow it, such as an end that is offline, or a missing path or route."""
+    remedy: NotRequired[str]
+    source_node: NotRequired[str]
+    """The id of the source, if it is a member."""
+    via: list[NodeName]
+    """The online members that deliver the packets: the destination, or its peer, subnet routers or providers."""
+    own_path: NotRequired[OwnPath]
+    """If this node is at one end, its path to the member at the other."""
+
+
+class AccessVerdict(_Ends, Findings):
     allowed: bool
     line: int | None
     """The line number of the rule that allows the connection."""
@@ -358,15 +377,13 @@ class AccessVerdict(_Ends):
     """Only if the destination uses userspace networking: whether it does not publish the port."""
     unserved: NotRequired[bool]
     """True if the destination is a service from `name add --served-by`, and the port is not one of its ports."""
-    blocked: NotRequired[str]
-    """Why the connection fails although the rules allow it: one end cannot enforce them, and has closed its tunnels."""
 
 
 class Allowed(AccessVerdict):
     mesh: str
     version: int
     machines: list[AccessVerdict]
-    """With `user:NAME`, the verdict for each machine. The other fields are those of a refused one, if there is one."""
+    """For a group, a tag or `user:NAME`, the verdict for each machine. The other fields are those of the worst."""
 
 
 # `smeg-cli why` shares this name with the path trace in `routes.py`. A `source` or `port` argument selects this one.

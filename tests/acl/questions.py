@@ -3,5 +3,11 @@
 from actors.control.reports.access.connection_check import ConnectionCheck
 
 
-def connection_check(rules, entities, mesh, meshes) -> ConnectionCheck:
-    return ConnectionCheck(rules.signed, rules.access(entities), mesh, meshes)
+class OnePair(ConnectionCheck):
+    def answer(self, *question):
+        (verdict,) = self.answers(*question)
+        return verdict
+
+
+def connection_check(rules, entities, mesh, meshes) -> OnePair:
+    return OnePair(rules.signed, rules.access(entities), mesh, meshes)

@@ -55,7 +55,7 @@ ELSEWHERE = {
     "status --on": "the operation member_report",
     "status --all": "the client asks each member",
     "status --tag": "the client asks each member",
-    "why --on": "the operation member_report",
+    "why --on": "the operation member_allowed",
     "--json": "the API always answers JSON",
     "--format": "the API always answers JSON",
     "--socket": "an option of smeg-api",

@@ -5,9 +5,10 @@ import json
 import click
 import pytest
 
-from smeg.cli.monitoring.member_reports import path_of_member, status_of_all, status_of_member
+from smeg.cli.monitoring.member_reports import status_of_all, status_of_member
 from smeg.cli.settings import CliSettings
 from smeg.client.member_reports import REASONS, MemberReports
+from smeg.client.member_verdicts import check_on_member
 from smeg.commands.member_report import MEMBER_REPORT
 from smeg.errors import LocalError, SmegError
 from smeg.paths.choice import Reason
@@ -24,10 +25,14 @@ class Desk(CliSettings):
 
     def ask(self, call, /, timeout=0.0):
         rows = {
-            name: {"node": f"id-{name}", "name": name, "self": name == "desk", "tags": [name]} for name in self.answers
+            name: {"node": f"id-{name}", "name": name, "address": name, "self": name == "desk", "tags": [name]}
+            for name in self.answers
         }
         if call.name == MEMBER_REPORT.name:
             return self.answers["desk"]
+        if call.name == "why":
+            rule = {"allowed": True, "version": 0, "reason": "", "services": "everything", "notes": [], "machines": []}
+            return {**rule, "mesh": "home", "from": "pc", "to": "nas", "via": [{"node": "nas", "name": "nas"}]}
         if call.name == "members":
             return {"members": list(rows.values())}
         if call.name == "show":
@@ -107,8 +112,16 @@ def test_no_string_from_a_member_is_shown(capsys, as_json):
     path = {"path": "relay", "reason": planted, "relay": planted, "round_trip_ms": 1.5, "loss": 0.25}
     desk = Desk(as_json, nas=HEALTHY, pc={"problems": [planted], "notes": [planted], "exits": [planted], "path": path})
     assert status_of_member(desk, None, "pc") == status_of_all(desk, "home", ()) == 3
-    path_of_member(desk, "pc", "nas")
+    print(check_on_member(desk.ask, None, "pc", "nas", None))
     assert "curl" not in click.unstyle(capsys.readouterr().out)
+
+
+@pytest.mark.parametrize("destination", ["nas", "192.168.1.20"])
+@pytest.mark.parametrize(("kind", "verdict"), [("direct", "allowed"), ("none", "blocked")])
+def test_the_path_that_a_member_reports_decides_the_verdict(destination, kind, verdict):
+    path = {"path": kind, "reason": "", "relay": "", "round_trip_ms": None, "loss": None}
+    result = check_on_member(Desk(nas=HEALTHY, pc=HEALTHY | {"path": path}).ask, None, "pc", destination, "22")
+    assert (result["access"]["verdict"], result["path"], result["to"]["name"]) == (verdict, kind, "nas")
 
 
 def test_every_reason_for_a_path_has_words():

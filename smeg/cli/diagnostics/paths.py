@@ -23,8 +23,9 @@ from smeg.client.pings import (
     without_repeats,
 )
 from smeg.client.port_probe import PortProbeResult, probe_port
+from smeg.client.verdicts import Explained, check_connection
 from smeg.commands.routes import WHY, Trace
-from smeg.commands.rules import ALLOWED, Allowed, Connection
+from smeg.commands.rules import Connection
 from smeg.edges.system.argument_types import BoundedInt
 
 
@@ -32,7 +33,7 @@ from smeg.edges.system.argument_types import BoundedInt
 @click.argument("source", type=NODE_OR_DEVICE, cls=MeshArgument, required=False)
 @click.argument("destination", type=NODE_OR_DEVICE)
 @click.option("--port", help="Check this port, such as 443, 53/udp or ssh.")
-@click.option("--on", "node", type=NODE, metavar="NAME", help="Ask this member for its path. Only on an admin.")
+@click.option("--on", "node", type=NODE, metavar="NAME", help="Ask this member, as SOURCE. Only on an admin.")
 @with_settings
 def why(settings: CliSettings, source: str | None, destination: str, port: str | None, node: str | None) -> None:
     """Explain how packets reach a name or an address, or why they do not.
@@ -40,17 +41,15 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
     The command lists each hop and why it was chosen, and checks that against the kernel's routes. It says if
     the access rules block all connections. DESTINATION is a member, a device, a service, any DNS name or an address.
 
-    With --port or SOURCE, it shows instead which access rule lets SOURCE (by default this node) reach DESTINATION. If
-    SOURCE is this node, it also tries to connect to a TCP port. The exit status is 0 whatever the answer is.
-    `user:NAME` stands for each machine of that person.
+    With --port, SOURCE or --on, it gives one verdict on a connection from SOURCE (by default this node): `refused` by
+    the rules, `blocked` by an offline end or a missing path or route, or `allowed`. If SOURCE is this node, it also
+    tries to connect to a TCP port. The exit status is 0 whatever the answer is. A group, a tag or `user:NAME` stands
+    for each of its machines.
     """
     if node is not None:
-        if source is not None or port is not None:
-            raise click.UsageError("--on takes neither SOURCE nor --port; without --on, they check the access rules")
-        # Imported late: it loads the catalogue of problems.
-        from smeg.cli.monitoring.member_reports import path_of_member
-
-        path_of_member(settings, node, destination)
+        if source is not None:
+            raise click.UsageError("--on names the source, so give only DESTINATION")
+        _explain_on_member(settings, node, destination, port)
         return
     if source is None and port is None:
         _explain_path(settings, destination)
@@ -58,10 +57,22 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
         _explain_access(settings, source, destination, port)
 
 
+def _explain_on_member(settings: CliSettings, node: str, destination: str, port: str | None) -> None:
+    # Imported late: they load the catalogue of problems.
+    from smeg.cli.monitoring.member_reports import show_member_path
+    from smeg.client.member_verdicts import MemberVerdict, check_on_member
+
+    def show(result: MemberVerdict) -> None:
+        _show_verdicts(result["access"])
+        show_member_path(result)
+
+    settings.show(check_on_member(settings.ask, None, node, destination, port), show)
+
+
 def _explain_access(settings: CliSettings, source: str | None, destination: str, port: str | None) -> None:
     def check(to: str) -> PortProbeResult:
         connection: Connection = {"source": source, "destination": to, "port": port}
-        return probe_port(settings.ask, connection, settings.ask(ALLOWED(connection)))
+        return probe_port(settings.ask, connection, check_connection(settings.ask, connection))
 
     result, notes = by_name_or_its_address(settings.ask, check, destination)
     result["notes"] = [*notes, *result["notes"]]
@@ -141,41 +152,29 @@ def show_path(result: Trace) -> None:
             show_rows(rows, {**columns, "WHEN": lambda row: ago(row["age"])})
 
 
-def show_allowed(result: Allowed) -> None:
-    pair = f"{result['from']} to {result['to']}"
-    has_rules = bool(result["version"])
-    label, colour = ("allowed", "green") if result["allowed"] else ("refused", "red")
-    if result["reason"]:
-        reason = f"because {result['reason']}"
-    elif not has_rules:
-        reason = f"because {result['mesh']} has no rules"
-    elif result["allowed"]:
-        reason = f"by line {result['line']} of the rules: {sanitise(result['rule'])}"
-    else:
-        reason = "because no rule allows it"
-    blocked = result.get("blocked") if result["allowed"] else None
-    if blocked:
-        print_labelled("blocked", f"{pair}, because {sanitise(blocked)}", "red")
-        print_labelled("note", f"otherwise it is allowed, {reason}", "cyan")
-    else:
-        print_labelled(label, f"{pair}, {reason}", colour)
-    for note in result["notes"]:
-        print_labelled("note", note, "cyan")
-    is_limited = has_rules or result["services"] != "everything"  # A guest is, even without rules.
-    if is_limited and not result.get("unserved") and not blocked:
-        print_labelled("note", f"{result['from']} reaches {result['services']} there", "cyan")
+def _show_verdicts(result: Explained) -> None:
+    for each in result["explanations"]:
+        print_labelled(each["verdict"], sanitise(each["summary"]), "green" if each["verdict"] == "allowed" else "red")
+        for remark in each["remarks"]:
+            print_labelled("note", remark, "cyan")
+        if each["remedy"]:
+            print_labelled("hint", each["remedy"], "cyan")
 
 
 def _show_port_test(result: PortProbeResult) -> None:
-    for verdict in result["machines"] or [result]:
-        show_allowed({**verdict, "mesh": result["mesh"], "version": result["version"], "machines": []})
+    _show_verdicts(result)
+    # The resolver and the probe add notes of their own.
+    said = {remark for each in result["explanations"] for remark in each["remarks"]}
+    for note in result["notes"]:
+        if note not in said:
+            print_labelled("note", note, "cyan")
     for each in result["tried"]:
         outcome = f"{each['result']}: {each['error']}" if each["error"] else each["result"]
         colour = "green" if outcome == "answers" else "red"
         print_labelled("tried", f"TCP port {each['port']} at {each['address']}: {outcome}", colour)
-    if result["problem"] not in ("", result.get("blocked")):
+    if result["problem"] not in result.get("blocked", ""):
         print_labelled("path", result["problem"], "yellow")
-    if result["hint"]:
+    if result["hint"] not in result.get("remedy", ""):
         print_labelled("hint", result["hint"], "cyan")
 
 

@@ -10,10 +10,10 @@ from smeg.cli.output import print_labelled, print_message, sanitise, show_fields
 from smeg.cli.parameters import only_mesh
 from smeg.cli.program import UNHEALTHY
 from smeg.cli.settings import CliSettings
-from smeg.client.member_reports import MemberPath, MemberReport, MemberReports, find_member
+from smeg.client.member_reports import MemberReport, MemberReports, find_member
+from smeg.client.member_verdicts import MemberVerdict
 from smeg.client.questions import ask_each
 from smeg.commands.members import MemberRow
-from smeg.errors import LocalError, RemoteError, SmegError
 
 _ERASE_LINE = "\r\x1b[K"
 
@@ -103,29 +103,17 @@ def _exits(report: MemberReport) -> str:
     return ",".join(report["exit"]["used"]) or "none"
 
 
-def path_of_member(settings: CliSettings, node: str, destination: str) -> None:
-    mesh, member = find_member(settings.ask, None, node)
-    try:
-        _, target = find_member(settings.ask, mesh["id"], destination)
-    except SmegError as error:
-        if error.problem.code != "unknown-node":
-            raise
-        hint = f"--on shows only paths to members; for others, run `smeg-cli why` on {member['name']}"
-        raise LocalError("unknown-node", error.problem.message, hint) from None
-    path = MemberReports(settings.ask, mesh["id"]).require(member, target)["path"]
-    if path is None:
-        raise RemoteError("unknown-node", f"{member['name']} does not know {target['name']} yet", "try again shortly")
-    settings.show(path, lambda _: _show_path(member["name"], path))
-
-
-def _show_path(source: str, path: MemberPath) -> None:
-    round_trip = path["round_trip_ms"]
+def show_member_path(result: MemberVerdict) -> None:
+    if "path" not in result:
+        return
+    round_trip = result["round_trip_ms"]
     fields = {
-        "from": source,
-        "to": path["to"]["name"],
-        "path": f"{path['path']} {path['relay']}".strip(),
-        "reason": path["reason"],
+        "from": result["access"]["from"],
+        "to": result["to"]["name"],
+        "path": f"{result['path']} {result['relay']}".strip(),
+        "reason": result["reason"],
         "rtt": "" if round_trip is None else f"{round_trip:.4g} ms",
-        "loss": "" if path["loss"] is None else f"{100 * path['loss']:.3g}%",
+        "loss": "" if result["loss"] is None else f"{100 * result['loss']:.3g}%",
     }
+    click.echo()
     show_fields((label, value) for label, value in fields.items() if value)

@@ -4,8 +4,9 @@ Rules apply to entities: members, devices and networks. A `Side` is the entity a
 entity stands in for a tag or a network that nobody has yet. `Kind.OUTSIDE` is an unshared network, like another mesh.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from shlex import quote
+from typing import NamedTuple
 
 from actors.control.reports.access.exit_verdicts import with_exit_nodes
 from smeg.acl.access import Access
@@ -16,7 +17,7 @@ from smeg.acl.services import EVERYTHING, Service, Services, format_services, in
 from smeg.acl.signed_rules import SignedRules
 from smeg.acl.users import with_owner_tags, with_user_names
 from smeg.acl.verdicts import Evaluator, Side, Verdict
-from smeg.commands.rules import AccessVerdict
+from smeg.commands.rules import AccessVerdict, Findings
 from smeg.config.yaml_diagnostics import LINE_BREAK
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
@@ -29,6 +30,14 @@ from smeg.model.settings.owners import SIGNED_IN, WHO_IS_WHO, name_in, owner_of
 from smeg.model.settings.reaches import ReachItem
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.dns_labels import label_or_text
+
+
+class _Question(NamedTuple):
+    evaluator: Evaluator
+    source_name: str
+    destination_name: str
+    port: str
+    services: Services
 
 
 class ConnectionCheck:
@@ -44,9 +53,9 @@ class ConnectionCheck:
         expired: frozenset[str] = frozenset(),
         annexes: Annexes | None = None,
         service_addresses: Iterable[ServiceAddress] = (),
-        why_no_connection: Callable[[Entity, Entity], str] = lambda _source, _destination: "",
+        findings: Callable[[Side, Side], Findings] = lambda _source, _destination: {"via": []},
     ) -> None:
-        self._why_no_connection = why_no_connection
+        self._findings = findings
         self._service_addresses = {each.name: each for each in service_addresses}
         self._annexes = annexes or {}
         self._expired = expired  # Ids of entities.
@@ -56,8 +65,10 @@ class ConnectionCheck:
         self._mesh_name = meshes[mesh]
         self._other_meshes = {each: name for each, name in meshes.items() if each != mesh}
 
-    def answer(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> AccessVerdict:
-        """Whether the connection is allowed. `resolve` maps a DNS record's name to its target. Raises `LocalError`."""
+    def answers(
+        self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str
+    ) -> Iterator[AccessVerdict]:
+        """A verdict for each pair of ends. `resolve` maps a DNS record's name to its target. Raises `LocalError`."""
         try:
             services = read_service(port) if port else EVERYTHING
         except ValueError as error:
@@ -66,8 +77,13 @@ class ConnectionCheck:
         source_name = self._name_in_rules(source, resolve)
         destination_name = self._name_in_rules(destination, resolve)
         evaluator = Evaluator(self._access, [source_name, destination_name])
-        sender = self._find(evaluator, source_name, is_source=True)
-        receiver = self._find(evaluator, destination_name, is_source=False)
+        senders = self._find(evaluator, source_name, is_source=True)
+        receivers = self._find(evaluator, destination_name, is_source=False)
+        question = _Question(evaluator, source_name, destination_name, port, services)
+        return (self._answer(question, sender, receiver) for sender in senders for receiver in receivers)
+
+    def _answer(self, question: _Question, sender: Side, receiver: Side) -> AccessVerdict:
+        evaluator, source_name, destination_name, port, services = question
         served = self._served_at(receiver.entity)
         verdict = evaluator.verdict(sender, receiver, services if port else served)
         if self._access.uses_via and receiver.entity.kind is Kind.INTERNET and verdict.allowed:
@@ -81,8 +97,13 @@ class ConnectionCheck:
         if reason := self._why_unserved(receiver.entity, services, port):
             return {**response, "allowed": False, "line": None, "rule": "", "reason": reason, "unserved": True}
 
-        if verdict.allowed:
-            self._add_faults(response, sender.entity, receiver.entity)
+        findings = self._findings(sender, evaluator.destination_for(sender.entity, receiver))
+        if not verdict.allowed:
+            findings.pop("blocked", None)
+            findings.pop("remedy", None)
+        response = {**response, **findings}
+        if verdict.allowed and "blocked" not in findings:
+            self._add_filter_doubt(response, receiver.entity)
         if verdict.lacks_reach:
             response["notes"].append(self._remedy_for_guest(sender.entity, receiver, destination_name, port))
         elif self._signed.text is None and not verdict.allowed and not verdict.reason:
@@ -95,11 +116,9 @@ class ConnectionCheck:
             response["notes"].append(note)
         return response
 
-    def _add_faults(self, response: AccessVerdict, source: Entity, destination: Entity) -> None:
+    def _add_filter_doubt(self, response: AccessVerdict, destination: Entity) -> None:
         """A member that cannot load the rules does not filter by them."""
-        if reason := self._why_no_connection(source, destination):
-            response["blocked"] = reason
-        elif destination.kind is Kind.MEMBER and destination.via and self._signed.text is not None:
+        if destination.kind is Kind.MEMBER and destination.via and self._signed.text is not None:
             report = read_report(self._annexes.get(min(destination.via), {}))
             # It keeps its tunnels under a deny-all table or under earlier rules, and does not report which.
             if report.problem and report.has_tunnels:
@@ -166,6 +185,7 @@ class ConnectionCheck:
             "rule": " ".join(map(str.strip, lines)),
             "services": format_services(intersection(verdict.reached, served)),
             "reason": verdict.reason,
+            "via": [],
             "notes": [*map(self._unassigned_note, unassigned), *filter(None, [verdict.note, *dict.fromkeys(stale)])],
         }
 
@@ -219,11 +239,12 @@ class ConnectionCheck:
         guests = (f"tag:{each}" for each in self._access.reaches if name == f"user:{name_in(each)}")
         return next(guests, name)
 
-    def _find(self, evaluator: Evaluator, name: str, is_source: bool) -> Side:
-        """The single source or destination that a name stands for. Raises `LocalError`."""
+    def _find(self, evaluator: Evaluator, name: str, is_source: bool) -> list[Side]:
+        """All ends in a group or with a tag, or the single one that another name means. Raises `LocalError`."""
         found = self._candidates(evaluator, name, is_source)
-        is_group = name in (ALL, *self._access.groups)
-        may_be_duplicate_name = len(found) > 1 and not is_group
+        if found and (name in self._access.groups or name.startswith("tag:")):
+            return sorted(found, key=self._display_name)
+        may_be_duplicate_name = len(found) > 1 and name != ALL
         hosts = find_hosts(self._access.entities, name) if may_be_duplicate_name else []
         if hosts:
             # As in DNS, a duplicate name means the member that is online.
@@ -237,11 +258,13 @@ class ConnectionCheck:
             raise LocalError("ambiguous-node", message, "`smeg-cli members` and `smeg-cli shares` list them")
         if not found:
             raise LocalError("unknown-node", *self._message_and_hint_for_unknown(name, is_source))
-        return found[0]
+        return found
 
     def _message_and_hint_for_unknown(self, name: str, is_source: bool) -> tuple[str, str]:
         if name.startswith("user:"):
             return f"no machine in {self._mesh_name} belongs to {name}", "`smeg-cli owners` lists the people"
+        if name in self._access.groups:
+            return f"the group {name} has no machine or subnet now", "`smeg-cli rules show` lists what it names"
         if name.startswith("mesh:") and is_source:
             return f"this node is not in {name}", "give an address in that mesh"
         if name.startswith("mesh:") or as_network(name) is not None:
@@ -269,7 +292,10 @@ class ConnectionCheck:
 
         if name == INTERNET:
             return evaluator.sides(name, is_source)
-        if name == ALL or name in self._access.groups:
+        if name in self._access.groups:
+            leaves = self._access.leaves([name])
+            return list(dict.fromkeys(side for leaf in leaves for side in self._in_group(evaluator, leaf, is_source)))
+        if name == ALL:
             return _without_subranges(evaluator.sides(name, is_source))
         if hosts := find_hosts(self._access.entities, name):
             return [evaluator.side(self._access.entities.index(each)) for each in hosts]
@@ -279,6 +305,11 @@ class ConnectionCheck:
             return [evaluator.sides_at(overlay_prefix(each), is_source)[0] for each in meshes]
         # That leaves `tag:`, `mesh:` and `site:` (a subnet's location). A plain name could match a former member.
         return _without_subranges(evaluator.sides(name, is_source)) if name.startswith(PREFIXES) else []
+
+    def _in_group(self, evaluator: Evaluator, leaf: str, is_source: bool) -> list[Side]:
+        """An address in a group is a piece of a shared subnet, and still an end. It may also be shared by nobody."""
+        at_address = self._candidates(evaluator, leaf, is_source) if as_network(leaf) is not None else []
+        return at_address or _without_subranges(evaluator.sides(leaf, is_source))
 
     def _display_name(self, side: Side) -> str:
         entity = side.entity

@@ -86,6 +86,15 @@ class DeviceFiles:
         networks = self._networks_in({*destinations, *destinations_in(reach)})
         return {"networks": _sorted_strings(networks), "subnets": subnets_in(reach)}
 
+    def routes_of(self, device: Device) -> list[Network] | None:
+        """The AllowedIPs of a device's file. None if they were not recorded."""
+        details = device.details
+        if details is not None and details.exit:
+            return parse_networks(EVERYTHING)
+        if details is None or details.file is None:
+            return None
+        return [self._view.facts.network, self._overlay, *self._allowed_ips(details.file)]
+
     def stale_reasons(self, peer: NodeKey, device: Device, *, has_ipv4: bool) -> list[str]:
         """The reasons why a device needs a new file. `peer` is the peer that added the device."""
         details = device.details

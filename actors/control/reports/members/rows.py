@@ -80,7 +80,7 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
         "alive": view.alive_count,
         "online": view.alive_count + len(view.down),
         "devices": len(devices),
-        "devices_online": sum(_device_presence(view, peer, device) == "online" for peer, device in devices),
+        "devices_online": sum(device_presence(view, peer, device) == "online" for peer, device in devices),
         "leader": node_id(leader) if leader is not None else None,
         "leader_name": view.display_name(leader) if leader is not None else "",
         "admins": view.admin_names,
@@ -224,7 +224,7 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
         """`peer` serves the device now. It is the primary peer or the spare peer."""
         primary = device.primary_peer or peer
         spare = spare_peer_of(device, view.table)
-        presence = _device_presence(view, peer, device)
+        presence = device_presence(view, peer, device)
         last_connected = _last_connected(view, peer, device, wall)
         state = _device_state(view, own, peer, device.wireguard, presence, last_connected)
         tags = sorted(tags_of_device(primary, device, facts.settings.merged_states))
@@ -286,7 +286,7 @@ def _is_connected(view: MeshView, peer: NodeKey, wireguard: bytes) -> bool:
     return peer not in view.pruned and published_report(view.facts.annexes, peer, wireguard).connected
 
 
-def _device_presence(view: MeshView, peer: NodeKey, device: Device) -> Presence:
+def device_presence(view: MeshView, peer: NodeKey, device: Device) -> Presence:
     if device.details is not None and device.details.disabled:
         return "disabled"
     if peer in view.pruned:
