@@ -55,3 +55,12 @@ def test_a_device_needs_a_route_in_its_file(admin):
     admin.add_device("phone")
     assert "the file of phone has no route to the internet" in said(admin, "phone", "internet")
     assert "no route" not in said(admin, "phone", "web")
+
+
+def test_a_port_without_a_protocol_is_not_allowed_by_udp_alone():
+    world = Company(hosts=2)
+    admin, member = world.hosts
+    world.hire(member)
+    admin.do("rules-apply", text="allow: [{from: host2, ports: [22/udp, 53/udp]}]")
+    verdicts = [admin.cli("why", "host2", "host1", "--port", port).stdout for port in ("22", "22/udp", "53")]
+    assert [each.partition(":")[0] for each in verdicts] == ["refused", "allowed", "allowed"]

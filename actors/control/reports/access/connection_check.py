@@ -13,7 +13,16 @@ from smeg.acl.access import Access
 from smeg.acl.bindings import command_to_rebind
 from smeg.acl.entities import ID_LENGTH, Entity, Kind, as_network, host_name_resolver
 from smeg.acl.parser import ALL, INTERNET, PREFIXES, canonical_name
-from smeg.acl.services import EVERYTHING, Service, Services, format_services, intersection, read_service, union
+from smeg.acl.services import (
+    EVERYTHING,
+    Service,
+    Services,
+    format_services,
+    intersection,
+    read_service,
+    union,
+    usual_protocol,
+)
 from smeg.acl.signed_rules import SignedRules
 from smeg.acl.users import with_owner_tags, with_user_names
 from smeg.acl.verdicts import Evaluator, Side, Verdict
@@ -85,9 +94,10 @@ class ConnectionCheck:
     def _answer(self, question: _Question, sender: Side, receiver: Side) -> AccessVerdict:
         evaluator, source_name, destination_name, port, services = question
         served = self._served_at(receiver.entity)
-        verdict = evaluator.verdict(sender, receiver, services if port else served)
+        asked = usual_protocol(intersection(services, served) or services) if port else served
+        verdict = evaluator.verdict(sender, receiver, asked)
         if self._access.uses_via and receiver.entity.kind is Kind.INTERNET and verdict.allowed:
-            verdict = with_exit_nodes(verdict, self._access, source_name, sender, services)
+            verdict = with_exit_nodes(verdict, self._access, source_name, sender, asked)
         response = self._response(evaluator, sender, receiver, verdict, served)
 
         for side in (sender, receiver):
