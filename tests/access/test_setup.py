@@ -165,6 +165,30 @@ def test_a_name_stays_with_its_machine_until_it_is_rebound():
     assert targets(admin)["wiki"] == new.id
 
 
+def test_show_tells_a_service_from_the_machine_that_had_its_name():
+    admin, old, _ = company().hosts
+    apply(admin, "records: {wiki: host2}")
+    old.rename("archive")
+    admin.do("add-service-address", name="host2", providers=["host3"], ports=["22"])
+    admin.does("name", "add", "www", "host2")
+    admin.does("name", "forward", "lan", "host2", "--second", "archive")
+    result = diff(admin, show(admin))
+    assert (result["mistakes"], result["changes"]) == ([], [])
+
+
+def test_a_faulty_service_is_not_called_unknown_where_it_is_used():
+    admin = company().hosts[0]
+    text = "rules: {allow: [{to: git}]}\nservices: {git: {servedBy: nobody, ports: 22}}\nrecords: {www: git}"
+    assert [each["line"] for each in diff(admin, text)["mistakes"]] == [2]
+
+
+def test_a_service_takes_the_full_names_of_providers_and_no_site():
+    admin = company().hosts[0]
+    text = "services: {dns: {servedBy: host2.demo.smeg, ports: 53}}\nsplitDns: {lan: {server: dns, site: office}}"
+    (mistake,) = diff(admin, text)["mistakes"]
+    assert "dns is a service, which has no site" in mistake["message"]
+
+
 def test_another_admins_later_change_is_overwritten_only_with_replace():
     first, second, _ = company().hosts
     first.does("admin", "add", "host2")

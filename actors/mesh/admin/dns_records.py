@@ -32,7 +32,7 @@ from smeg.model.settings import dns_records, service_addresses, split_dns_option
 from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, DnsRecord, DnsRecords, SplitDnsOptions, SubnetHost
 from smeg.model.settings.name_merging import SETTING, RecordWrite, pack
 from smeg.model.settings.service_addresses import ServiceAddress
-from smeg.util.domains import DEFAULT_ZONE, MAX_DOMAINS, closest
+from smeg.util.domains import DEFAULT_ZONE, MAX_DOMAINS, closest, without_zone
 
 
 class DnsRecordCommands:
@@ -67,7 +67,9 @@ class DnsRecordCommands:
         return list(incomplete_name_warnings(self._context.facts, record, self._directory.mesh_name, self._zone))
 
     def checked_service(self, arguments: commands.AddServiceAddressRequest) -> ServiceAddress:
-        service = define_service(self._context, self.parse_key(arguments["name"]), arguments)
+        providers = [without_zone(each, self.own_zones) for each in arguments.get("providers") or ()]
+        key = self.parse_key(arguments["name"])
+        service = define_service(self._context, key, {**arguments, "providers": providers})
         current = self._context.facts.settings.service_addresses.get(service.name)
         if current is None:
             self._check_is_unused(service.record)

@@ -92,6 +92,9 @@ class TargetFinder:
         if (member := member_at(self._context, text)) is not None:
             return member.key
         if (service := self._context.facts.settings.service_addresses.get(label_or_text(text))) is not None:
+            if self._site not in ("", service.name):
+                hint = "leave out the site; a second server can name its own, as in 192-168-1-1.office"
+                raise LocalError("bad-argument", f"{text} is a service, which has no site", hint).about("site")
             return self._subnet_host(service.address, self._site)
         with suppress(ValueError):
             return self._subnet_host(ip_address(text), self._site)
@@ -114,5 +117,6 @@ class TargetFinder:
             raise LocalError("bad-argument", message, _SITES_HINT)
         if len(found) > 1:
             message = f"several sites have the address {address}: {', '.join(each.site for each in found)}"
-            raise LocalError("bad-argument", message, "choose one with --site").about("site")
+            hint = f"choose one with --site, or write it as {str(address).replace('.', '-')}.{found[0].site}"
+            raise LocalError("bad-argument", message, hint).about("site")
         return found[0]

@@ -88,13 +88,21 @@ def preview_setup(
     access = ask(SETUP_ACCESS({**of_rules, "rebind": rules_rebind, **connection}))
     checked = access["check"]
 
-    mistakes = _located(file, plan["mistakes"], checked["mistakes"])
+    mistakes = _located(file, plan["mistakes"], _own_mistakes(file, plan, checked["mistakes"]))
     if access["changes_rules"] and plan["rules_on_trial"] and not checked["mistakes"]:
         message = "rules: the current ones are on trial; run `smeg-cli rules confirm` or `smeg-cli rules undo` first"
         mistakes.append((file.rules.first_line, message))
     diff = _without_changes(mistakes) if mistakes else _diff(file, plan, access)
     diff["warnings"] = _rows(_located(file, plan["warnings"], checked["warnings"]))
     return Preview(diff, file, None if mistakes else plan, rules_rebind)
+
+
+def _own_mistakes(file: SetupFile, plan: SetupPlan, of_rules: list[RulesMistake]) -> list[RulesMistake]:
+    """Leave out the lines that name a faulty service. It is missing from the plan, so it would be called unknown."""
+    faulty = (file.entries[each["entry"]] for each in plan["mistakes"] if each["entry"] is not None)
+    names = {canonical(each["name"]) for each in faulty if each["section"] == "services"}
+    lines = {line for name, line in read(file.rules.text).rules.lines.items() if name in names} if names else set()
+    return [each for each in of_rules if each["line"] not in lines]
 
 
 def _divide(file: SetupFile, rebind: Sequence[str]) -> tuple[list[str], list[str]]:

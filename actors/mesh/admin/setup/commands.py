@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from actors.mesh.admin.dns_records import DnsRecordCommands
-from actors.mesh.admin.setup.entries import MemberLabels, entry_of
+from actors.mesh.admin.setup.entries import MemberLabels
 from actors.mesh.admin.setup.planning import Planner
 from actors.mesh.changes import Change
 from actors.mesh.command_handlers import method_handles
@@ -40,9 +40,9 @@ class SetupCommands:
         self._check_is_complete()
         settings = self._context.facts.settings
         mesh = self._context.directory.mesh_name
-        label = MemberLabels(self._context).label
+        labels = MemberLabels(self._context)
         entries = [
-            entry_of(each, settings.service_addresses, mesh, label) for each in settings.dns_records.by_key.values()
+            labels.entry(each, settings.service_addresses, mesh) for each in settings.dns_records.by_key.values()
         ]
         changes = sorted(write.change for write in settings.merged_names.writes.values())
         versions = {_short(admin): number for admin, number in changes}  # The highest number comes last.

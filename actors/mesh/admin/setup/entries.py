@@ -45,6 +45,11 @@ class MemberLabels:
     def label(self, key: NodeKey) -> str:
         return readable(self._labels[key])
 
+    def entry(self, record: DnsRecord, services: Services, mesh: str) -> SetupEntry:
+        """As a file has it. A bound name means its member, so a service of that name is given by its address."""
+        hidden = self.bound.keys() - {record.key}
+        return entry_of(record, {name: each for name, each in services.items() if name not in hidden}, mesh, self.label)
+
 
 def section_of(record: DnsRecord, services: Services) -> Section:
     if record.key in services:

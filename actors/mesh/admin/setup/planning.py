@@ -57,6 +57,7 @@ class Planner:
         self._labels = MemberLabels(context, request.get("rebind", ()))
         self._members = context.directory.all_members()
         self._explained: set[str] = set()
+        self._faulty_services: set[str] = set()
         self._entries = request["entries"]
         if len(self._entries) > MAX_NAMES:
             self.mistakes.append({"entry": MAX_NAMES, "message": f"a mesh can have at most {MAX_NAMES} DNS records"})
@@ -107,6 +108,8 @@ class Planner:
     def _plan_entry(self, key: str, index: int) -> None:
         entry = self._entries[index]
         labels = [self._label_in(each) for each in entry["targets"]]
+        if entry["section"] != "services" and not self._faulty_services.isdisjoint(labels):
+            return  # It would only be blamed for the mistake of that service.
         wanted: SetupEntry = {**entry, "targets": [self._with_id(each) for each in entry["targets"]]}
         self.warnings += self._explain_labels(labels, index)
 
@@ -116,6 +119,8 @@ class Planner:
             record = current if current is not None and is_unchanged else self._change(key, index, wanted)
         except LocalError as error:
             self._refuse(index, str(error))
+            if entry["section"] == "services":
+                self._faulty_services.add(key)
             return
 
         service = self.services.get(key)
@@ -153,7 +158,7 @@ class Planner:
 
     def _add_change(self, key: str, after: SetupEntry | None, resolved: SetupEntry | None) -> None:
         record = self._records.get(key)
-        before = entry_of(record, self._settings.service_addresses, self._mesh, self._labels.label) if record else None
+        before = self._labels.entry(record, self._settings.service_addresses, self._mesh) if record else None
         self.changes.append(
             EntryChange(before=before, after=after, resolved=resolved, overwrites=self._is_foreign(key))
         )
