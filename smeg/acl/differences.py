@@ -298,6 +298,8 @@ def _listed(entities: Iterable[Entity], conjunction: str) -> Wording:
     stand_ins: set[str] = set()
     for entity in entities:
         name = _without_host_prefix_length(entity.name) if "/" in entity.name else entity.name
+        if entity.is_shadowed:  # Another site has the same prefix.
+            name += f" at {entity.site}"
         (stand_ins if entity.is_stand_in else real).add(name)
 
     names = [*sorted(real), *sorted(stand_ins)]

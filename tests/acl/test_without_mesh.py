@@ -50,6 +50,9 @@ def test_a_test_fails_only_if_it_fails_in_every_mesh(test, outcome):
         ("services:\n  git:\n    servedBy: a, b\n    ports: 22", 3, "[a, b]"),
         ("services:\n  git: {servedBy: a, ports: 80, 443}", 2, "[ ] around"),
         ("services:\n  git: {servedBy: a}", 2, "ports"),
+        ("services:\n  a.org: {servedBy: a, ports: 1}", 2, "single label"),
+        ("records:\n  wiki: 300.1.1.1", 2, "not an IPv4 address"),
+        ("splitDns:\n  lan: x:99999", 2, "not a port"),
         ("services:\n  git: {servedBy: a, ports: 1, failback: yes, balance: yes}", 2, "excludes"),
     ],
 )

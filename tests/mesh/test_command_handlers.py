@@ -3,6 +3,7 @@
 import pytest
 
 from actors.mesh.admin.dns_records import DnsRecordCommands
+from actors.mesh.admin.setup.commands import SetupCommands
 from actors.mesh.behaviours import Behaviours
 from actors.mesh.command_handlers import handler_for
 from actors.mesh.command_queue import HANDLER_MODULES
@@ -28,7 +29,8 @@ MESH_COMMANDS = [command for command in COMMANDS if command.actor == "mesh" and 
 def test_every_command_has_a_function(node: Behaviours, command) -> None:
     assert HANDLER_MODULES, "importing them registers their handlers"
     dns_commands = DnsRecordCommands(node.context, "smeg", ())
-    assert callable(handler_for(command, node.context, (*node.with_commands, dns_commands)))
+    setup_commands = SetupCommands(node.context, "smeg", ())
+    assert callable(handler_for(command, node.context, (*node.with_commands, dns_commands, setup_commands)))
 
 
 @pytest.mark.parametrize("count", [0, 2])

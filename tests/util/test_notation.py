@@ -185,7 +185,7 @@ def test_an_ambiguous_value_is_refused_with_a_suggestion(
 
 @pytest.mark.parametrize("written", ["51800", "192.0.2.1:51800", "[::1]:51800"])
 def test_brackets_are_suggested_only_around_an_ipv6_address(written: str) -> None:
-    with pytest.raises(ValueError, match=r"is not an IP address$"):
+    with pytest.raises(ValueError, match=r"is not an IP address[^[]*$"):
         parse_address(written)
 
 

@@ -6,30 +6,20 @@ with a final dot if it is outside that zone (`office.lan.`). The name of a servi
 The target of a record may also be the IPv6 address of a machine beyond a bridge.
 """
 
-import re
 from collections.abc import Collection
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from actors.mesh.context import MeshContext
 from actors.mesh.lookup import find_member, member_at
+from smeg.dns.target_syntax import check_host, read_server
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, about_field
-from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsRecord, DnsServer, SplitDnsOptions, SubnetHost
+from smeg.model.settings.dns_records import DnsRecord, DnsServer, SplitDnsOptions, SubnetHost
 from smeg.util.dns_labels import label_or_text
 from smeg.util.domains import without_zone
 
-_HOST_AND_PORT = re.compile(r"(\[.*\]|[^:]*):([^:]*)|(.*)#(.*)")
-"""`HOST:PORT`, or `HOST#PORT` as in dnsmasq and Pi-hole."""
 _SITES_HINT = "`smeg-cli shares` lists the shared subnets and their sites"
-
-
-def split_port(text: str) -> tuple[str, str | None]:
-    parts = _HOST_AND_PORT.fullmatch(text.strip())
-    if parts is None:
-        return text, None
-    host, port = (each for each in parts.groups() if each is not None)
-    return host, port
 
 
 class TargetFinder:
@@ -80,12 +70,8 @@ class TargetFinder:
         return DnsRecord(key, first.host, is_forwarded=True, forwarding=options)
 
     def _server(self, text: str) -> DnsServer:
-        host, port = split_port(text)
-        if port is None:
-            return DnsServer(self._find(text), DNS_PORT)
-        if not re.fullmatch("[0-9]{1,5}", port) or not 0 < int(port) <= MAX_PORT:
-            raise LocalError("bad-argument", f"{port[:20]!r} is not a port", "write a server such as 192.168.1.1:5353")
-        return DnsServer(self._find(host), int(port))
+        host, port = read_server(text)
+        return DnsServer(self._find(host), port)
 
     def _find(self, text: str) -> NodeKey | SubnetHost:
         text = without_zone(text.strip().removeprefix("[").removesuffix("]"), self._zones)
@@ -98,8 +84,7 @@ class TargetFinder:
             return self._subnet_host(service.address, self._site)
         with suppress(ValueError):
             return self._subnet_host(ip_address(text), self._site)
-        if re.fullmatch(r"[0-9]+(\.[0-9]+){2,}", text):  # The name of a machine has at most one dot.
-            raise LocalError("bad-argument", f"{text[:60]!r} is not an IPv4 address", "give four numbers up to 255")
+        check_host(text)
         label, _, site = text.partition(".")  # A host at a site has a name such as 192-168-1-20.SITE.
         if site and self._site in ("", site):
             with suppress(ValueError):

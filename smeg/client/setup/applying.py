@@ -37,7 +37,9 @@ def check_is_harmless(diff: SetupDiff) -> None:
     """For a user who has confirmed nothing. Raises `LocalError`."""
     if diff["risks"]:
         message = f"nothing was changed: {'; '.join(diff['risks'][:_MAX_NAMED])}"
-        raise LocalError("unconfirmed", message, "add --yes if that is intended").about("confirmed", message)
+        raise LocalError("unconfirmed", message, "if that is intended, add --yes, or `confirmed` in the API").about(
+            "confirmed", message
+        )
 
 
 def apply_setup(

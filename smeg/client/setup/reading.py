@@ -25,6 +25,7 @@ from smeg.commands.setup import SECTIONS, Section, SetupEntry, plain_entry, serv
 from smeg.config.yaml_diagnostics import LINE_BREAK
 from smeg.config.yaml_nodes import is_empty, line_of, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_with_diagnostics
+from smeg.dns.target_syntax import check_host, check_service_name, read_server
 from smeg.edges.system.user_files import MAX_TEXT_BYTES
 from smeg.errors import LocalError
 from smeg.model.settings.dns_records import MAX_NAMES, key_of
@@ -154,8 +155,11 @@ class SetupFile(YamlReader):
 
         if len(self.mistakes) == earlier_mistakes and target_keys[0] not in fields:
             self.add_mistake(line, path, f"has no {target_keys[0]}", f"`{target_keys[0]}: ...`")
-        if len(self.mistakes) == earlier_mistakes and section == "services":
-            self._check_service(entry, path, line)
+        if len(self.mistakes) == earlier_mistakes:
+            try:
+                _check_values(entry)
+            except LocalError as error:
+                self.mistakes.append((line, f"{path}: {error}"))
         self.entries.append(entry)
         self.lines.append(line)
 
@@ -169,15 +173,6 @@ class SetupFile(YamlReader):
         if key in self._keys:
             self.add_mistake(line, path, f"is set twice; the first is on line {self._keys[key]}", "each name once")
         self._keys[key] = line
-
-    def _check_service(self, entry: SetupEntry, path: str, line: int) -> None:
-        if not 0 < len(entry["targets"]) <= MAX_PROVIDERS:
-            self.add_mistake(line, path, f"has {len(entry['targets'])} providers", f"1 to {MAX_PROVIDERS}")
-        try:
-            read_check(entry["check"], read_ports(entry["ports"], kept=None), kept=None)
-            read_selection(service_request("", entry), current=None)
-        except LocalError as error:
-            self.mistakes.append((line, f"{path}: {error}"))
 
     def _list(self, node: Node, path: str, expected: str) -> list[str]:
         items = node.value if isinstance(node, SequenceNode) else [node]
@@ -196,6 +191,20 @@ class SetupFile(YamlReader):
                 expected = "[ ] around several values" if is_empty(value) else f"one of {', '.join(keys)}"
             self.add_mistake(line, path, f"has the unknown key {shown_key(name)}", expected)
         return entries
+
+
+def _check_values(entry: SetupEntry) -> None:
+    """Those checks of the entry's command that need no mesh. Raises `LocalError`."""
+    for target in entry["targets"]:
+        check_host(read_server(target)[0] if entry["section"] == "splitDns" else target)
+    if entry["section"] != "services":
+        return
+    if not _may_be_in_mesh(entry["name"]):
+        check_service_name(entry["name"])
+    if not 0 < len(entry["targets"]) <= MAX_PROVIDERS:
+        raise LocalError("bad-argument", f"a service needs 1 to {MAX_PROVIDERS} providers")
+    read_check(entry["check"], read_ports(entry["ports"], kept=None), kept=None)
+    read_selection(service_request("", entry), current=None)
 
 
 def _may_be_in_mesh(name: str) -> bool:

@@ -80,6 +80,8 @@ class Obstacles:
     def _member_faults(self, source: Entity, destination: Entity) -> Iterator[_Obstacle]:
         if reason := why_no_connection(self._view, source, destination):
             yield _Obstacle(reason)
+        if destination.kind is Kind.INTERNET and not destination.via:
+            yield _Obstacle("no member is an exit node", "run `smeg-cli exit offer` on one")
         for end in (source, destination):
             if end.via and end.kind is not Kind.INTERNET and end.via <= self._view.pruned:
                 # A node that is cut off itself sees everybody as offline.

@@ -7,7 +7,6 @@ mesh has already is not checked, so that a machine which is gone does not keep t
 from collections.abc import Callable, Iterator, Sequence
 
 from actors.mesh.admin.dns_records import DnsRecordCommands, check_limits
-from actors.mesh.admin.name_targets import split_port
 from actors.mesh.admin.service_definitions import service_warnings
 from actors.mesh.admin.setup.entries import MemberLabels, entry_of, section_of
 from actors.mesh.context import MeshContext
@@ -22,6 +21,7 @@ from smeg.commands.setup import (
     record_request,
     service_request,
 )
+from smeg.dns.target_syntax import split_port
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
