@@ -14,13 +14,12 @@ from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field, svg
 from smeg.client.device_peers import choose_peer
 from smeg.client.device_warnings import default_endpoint_warning
-from smeg.client.devices import NewDeviceFields, NewFiles, locate_device, new_device, prepare_move
+from smeg.client.devices import NewDeviceFields, NewFiles, locate_device, new_device, prepare_move, suspend_device
 from smeg.client.exported_devices import new_exported_device
 from smeg.client.wg_quick import wg_quick
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.declaration import Http
 from smeg.commands.devices import (
-    DISABLE_DEVICE,
     ENABLE_DEVICE,
     PREPARE_DEVICE,
     AtPeer,
@@ -118,8 +117,7 @@ class DeviceAtPeer(DeviceArguments, AtPeer):
 @operation(router, Http("PUT /meshes/{mesh}/devices/{name}/disabled", query=("peer",)))
 def disable_device(daemon: Daemon, arguments: DeviceAtPeer) -> SwitchedDevice:
     """Suspend a device. It keeps its name and its addresses."""
-    peer, name = locate_device(daemon.ask, arguments["mesh"], arguments["name"], arguments.get("peer"))
-    return peer.ask(DISABLE_DEVICE({"mesh": arguments["mesh"], "name": name}))
+    return suspend_device(daemon.ask, arguments["mesh"], arguments["name"], arguments.get("peer"))
 
 
 @operation(router, Http("DELETE /meshes/{mesh}/devices/{name}/disabled"))

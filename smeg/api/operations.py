@@ -7,6 +7,7 @@ from typing import Annotated, Any, get_type_hints
 
 from fastapi import APIRouter, Path, Query, Request, Response
 
+from smeg.api.advice import with_advice
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.idempotency import fingerprint
 from smeg.api.request_types import request_type
@@ -61,7 +62,7 @@ def _add_route(
             values |= body.model_dump(exclude_none=True)
         act = partial(function, daemon, values, request) if takes_request else partial(function, daemon, values)
         result = request.app.state.outcomes.once(fingerprint(request, values), act)
-        return json_response(result, http.status)
+        return json_response(with_advice(result), http.status)
 
     # FastAPI takes the inputs of an operation from its signature.
     endpoint.__signature__ = Signature(list(_parameters(http, hints["arguments"])))  # type: ignore[attr-defined]

@@ -71,7 +71,7 @@ class FromText:
 
 def case_insensitive(*words: str) -> FromText:
     forms = "|".join(form(word) for word in words for form in (str.lower, str.upper, str.capitalize))
-    return FromText(lambda text: normalised_text(text).lower(), forms)
+    return FromText(lambda text: normalised_text(text).lower() if text.strip() else text, forms)
 
 
 def _subnet(text: str) -> str:
@@ -84,10 +84,12 @@ def _subnet(text: str) -> str:
 def _dns_label(text: str, parse: Callable[[str], str] = label) -> str:
     """Parse a name. The error "is 'a_b' (did you mean a-b?)" becomes "'a_b' is not <the rule> (did you mean a-b?)".
     Like all parsers of configuration values, `parse` words its errors to follow the name of a key."""
+    quoted = notation.short_repr(text)
+    if not text.strip():  # `parse` would give advice for a configuration file.
+        raise ValueError(f"{quoted} is not {LABEL_RULE}")
     try:
         return parse(text)
     except ValueError as error:
-        quoted = notation.short_repr(text)
         raise ValueError(str(error).replace(f"is {quoted}", f"{quoted} is not {LABEL_RULE}", 1)) from None
 
 

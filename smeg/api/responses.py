@@ -10,6 +10,7 @@ from fastapi.exceptions import RequestValidationError
 from fastapi.routing import APIRoute
 from starlette.exceptions import HTTPException
 
+from smeg.api.advice import with_action
 from smeg.api.daemon import http_status
 from smeg.client.redaction import problem_fields, redacted
 from smeg.errors import FieldProblem, Problem, SmegError
@@ -30,7 +31,7 @@ def error_response(status: int, problem: Problem, reasons: Mapping[str, str] | N
     if isinstance(problem, FieldProblem):
         reasons = {problem.field: problem.reason}
     fields = {"fields": {redacted(name): redacted(reason) for name, reason in reasons.items()}} if reasons else {}
-    return json_response({"error": {**problem_fields(problem), **fields}}, status)
+    return json_response({"error": {**with_action(problem_fields(problem)), **fields}}, status)
 
 
 def install_error_handlers(app: FastAPI) -> None:
@@ -48,7 +49,9 @@ def install_error_handlers(app: FastAPI) -> None:
         errors = error.errors()[:_MAX_REPORTED_ERRORS]
         message = "; ".join(map(_validation_message, errors))
         reasons = {_field_of(each): _reason(each) for each in reversed(errors) if _is_about_value(each)}
-        problem = Problem("bad-request", message, "see /api/openapi.json for the expected form")
+        # A reason says all about a value, and a form shows it to people who never see the request.
+        hint = "" if all(map(_is_about_value, errors)) else "see /api/openapi.json for the expected form"
+        problem = Problem("bad-request", message, hint)
         return error_response(422, problem, reasons)
 
     @app.exception_handler(HTTPException)

@@ -90,7 +90,7 @@ class Program(SectionedGroup):
         if not ctx.ensure_object(CliSettings).is_undelivered:
             return status
         # Imported late: a command that succeeds does not need it.
-        from smeg.cli.undelivered import undelivered_problem
+        from smeg.client.undelivered import undelivered_problem
 
         problem = undelivered_problem()
         report("problem", problem.message)
@@ -153,7 +153,7 @@ def _fail(error: Exception, settings: CliSettings, machine_format: str | None) -
 
         problem = older_daemon_problem(settings) or problem
     if problem.code in _TARGET_IS_GONE and settings.has_asked:
-        from smeg.cli.undelivered import with_undelivered_changes
+        from smeg.client.undelivered import with_undelivered_changes
 
         with suppress(SmegError):  # The command's own error is reported in any case.
             problem = with_undelivered_changes(problem, settings.ask)

@@ -36,6 +36,7 @@ from smeg.commands.devices import (
     DELETE_DEVICE,
     DEVICE_HOST,
     DEVICE_TEMPLATE,
+    DISABLE_DEVICE,
     LIST_DEVICES,
     PREPARE_DEVICE,
     PREPARE_MOVE,
@@ -50,6 +51,7 @@ from smeg.commands.devices import (
     GuestRoutes,
     PrepareDeviceRequest,
     PreparedMove,
+    SwitchedDevice,
 )
 from smeg.commands.exits import EXITS
 from smeg.commands.invitations import GUEST_INHERITED, CheckedNewcomer, NewcomerOptions
@@ -504,6 +506,22 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
         return _as_removed(evicted, name, address, peer)
     hint = f"run `smeg-cli device remove {mesh} {name}` on {peer}, or on an admin"
     raise LocalError("not-an-admin", f"{name} is a device of {peer}, and this node is not an admin", hint)
+
+
+def suspend_device(ask: Ask, mesh: str, text: str, peer: str | None = None) -> SwitchedDevice:
+    """Disable a device on its peer. Raises `LocalError`."""
+    located, name = locate_device(ask, mesh, text, peer)
+    try:
+        return located.ask(DISABLE_DEVICE({"mesh": mesh, "name": name}))
+    except LocalError as error:
+        problem = error.problem
+        if problem.code not in ("peer-offline", "peer-unanswered"):
+            raise
+        # Tunnels outlast their daemon, and a spare serves the device while its peer is down.
+        message = f"{problem.message}, so {name} may still have access"
+        commands = f"`smeg-cli device remove {mesh} {name}` or `smeg-cli grant {mesh} {name} --lasts 1s`"
+        hint = f"try again when its peer is back; to end the access now, evict the device or let it expire: {commands}"
+        raise LocalError(problem.code, message, hint) from error
 
 
 def locate_device(ask: Ask, mesh: str, text: str, peer: str | None = None) -> tuple[DevicePeer, str]:

@@ -60,10 +60,29 @@ class Changed(TypedDict):
     """False if everything was as requested already."""
 
 
+class Action(TypedDict):
+    label: str
+    """The text of a button."""
+    tab: str
+    """The tab of the web UI that it opens, as in the address `#/rules`."""
+
+
+class ProblemRow(TypedDict):
+    code: str
+    """The kind of the problem. Programs should compare this code, because the message can change."""
+    message: str
+    hint: str
+    """The next step for the user. It may be empty."""
+    action: NotRequired[Action]
+    """Only from the REST API: where the web UI does the job of the hint's command."""
+
+
 class Delivered(TypedDict):
     delivered: NotRequired[bool]
     """Present if the change takes access away. False if it is saved on this node, but not yet in force, because no
     other member has confirmed it. The daemon keeps trying."""
+    undelivered: NotRequired[ProblemRow]
+    """Only from the REST API, if `delivered` is false: what to tell the user."""
 
 
 def joint_delivery(*replies: Delivered) -> Delivered:
@@ -96,14 +115,6 @@ class DnsName(TypedDict):
     dns_name: NotRequired[str]
     """The machine's DNS name, such as web.home.smeg. It is missing unless the daemon has checked that this host
     resolves the names of the mesh, and the name leads to this machine alone."""
-
-
-class ProblemRow(TypedDict):
-    code: str
-    """The kind of the problem. Programs should compare this code, because the message can change."""
-    message: str
-    hint: str
-    """The next step for the user. It may be empty."""
 
 
 class Ipv4Conflict(TypedDict):

@@ -49,6 +49,8 @@ REFUSED: list[tuple[str, dict[str, Any] | None, str]] = [
         "tags: 'tag:server' is not *did you mean server",
     ),
     (NEW_MESH, {"name": "my büro"}, "name: 'my büro' is not 1 to 63 letters*did you mean my-büro"),
+    ("POST /meshes/paris/device-files", {"name": "  "}, "name: '  ' is not 1 to 63 letters"),
+    (INVITE, {"role": " "}, "role: ' ' should be"),
     (NEW_MESH, {"name": "paris", "more": 1}, "'more' is not known"),
 ]
 

@@ -612,7 +612,7 @@ def test_an_exit_is_used_with_local_names_and_paused(browser: Browser, real: tup
         press(page, "Pause for 5 minutes")
         wait_for_message(page, "ada bypasses the exit node for 5 minutes")
         page.get_by_text("The exit node is paused until").wait_for()
-        page.locator("#notes .note", has_text="choose the exit node again in the tab Routes").wait_for(state="attached")
+        page.locator("#notes .note", has_text="Open Routes").wait_for(state="attached")
         press(page, "Use on ada")
         wait_for("the pause is over", lambda: not ada.ask("exits")["paused_until"], 20)
         assert ada.ask("exits")["local_names"]

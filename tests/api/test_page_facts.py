@@ -263,8 +263,10 @@ def test_a_device_is_added_and_then_changed_in_its_details(
         assert dialog.is_visible()
         fits("file")
         press(page, "Close")
-        act("Disable", "never connected")
-        act("Enable", "disabled")
+        act("Disable…", "never connected")
+        press(page, "Disable")
+        act("Enable…", "disabled")
+        press(page, "Enable")
         act("Renew…", "never connected")
         dialog.get_by_text("Subnets, DNS").click()
         page.get_by_label("MTU").fill("1300")
@@ -272,7 +274,7 @@ def test_a_device_is_added_and_then_changed_in_its_details(
         lines = page.get_by_role("textbox", name="Configuration", exact=True).input_value().splitlines()
         assert {"MTU = 1300", "Endpoint = 203.0.113.7:443"} <= set(lines)
         press(page, "Close")
-        # The row with the former key stays until the next refresh, which also closes its details.
+        # The row with the former key stays until the next refresh.
         finds(page, ada.ask("list-devices", mesh="home")["devices"][0]["address"], "Jürgens-Handy")
         act("Remove…", "never connected")
         press(page, "Remove")

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from smeg.api.advice import with_advice
 from smeg.problems.catalogue import KINDS
 from smeg.problems.kind import Severity
 from tests.api.api_service import api_service
@@ -188,7 +189,7 @@ def test_a_change_that_no_member_has_confirmed_is_not_shown_as_done(browser, hom
     ada.ask("grant", mesh="home", node="cyrus", tags=["staff"])
 
     def undelivered(route):
-        route.fulfill(json={**route.fetch().json(), "delivered": False})
+        route.fulfill(json=with_advice({**route.fetch().json(), "delivered": False}))
 
     with opened(browser, api) as page:
         page.route("**/revocations", undelivered)

@@ -1,10 +1,10 @@
-"""The web UI shows an error at its field, in words that name no option, command or route, and names as typed."""
+"""The web UI shows an error at its field, in the words of the command line, and names as typed."""
 
 import re
 
 import pytest
 
-from smeg.problems.catalogue import KINDS
+from smeg.api.advice import with_action
 from tests.api.api_service import api_service
 from tests.api.pages import choose, open_rules, open_tab, opened, press, rules_text
 from tests.helpers.loopback import daemon_factory, form_mesh
@@ -38,7 +38,7 @@ def check_refused(page, name, value, button, words):
     field.locator("input").fill(value)
     press(page, button)
     error = field.locator("xpath=following-sibling::*[1][@role='alert']").filter(has_text=words)
-    assert not FOREIGN.search(error.inner_text())
+    assert "/api/" not in error.inner_text()
     assert page.locator("[aria-invalid=true]:visible").input_value() == value
 
 
@@ -88,23 +88,46 @@ def test_an_error_of_a_devices_file_names_its_field_and_not_the_option(api):
     assert not FOREIGN.search(answer["error"]["fields"]["endpoint"])
 
 
-def test_the_remarks_on_a_devices_file_name_the_fields_of_its_form(page):
-    page.locator("#add-phone").click()
-    dialog = page.get_by_role("dialog")
-    dialog.locator("[name=name]").fill("tablet")
-    dialog.get_by_text("host name with the field 'Endpoint'").wait_for()
-    assert "publicEndpoint" not in dialog.inner_text()
-    dialog.get_by_text("Subnets, DNS and MTU").click()
-    dialog.locator("[name=dns]").fill("none")
-    press(page, "Add")
-    dialog.get_by_text("with the field 'DNS servers'").wait_for()
-    assert not FOREIGN.search(dialog.inner_text())
+def test_a_phone_is_added_renewed_and_moved_without_losing_its_details(browser, api):
+    with opened(browser, api, width=1280, height=800) as page:
+        page.locator("#add-phone").click()
+        dialog = page.get_by_role("dialog")
+        dialog.locator("[name=name]").fill("tablet")
+        dialog.get_by_text("host name with --endpoint").wait_for()
+        box = dialog.get_by_role("button", name="Add", exact=True).bounding_box()
+        frame = dialog.bounding_box()
+        assert box["y"] + box["height"] <= frame["y"] + frame["height"]
+        assert dialog.get_by_label("Fail over").is_disabled()
+        dialog.get_by_label("Spare peer").select_option(label="cy")
+        assert dialog.get_by_label("Fail over").is_enabled()
+        press(page, "Add")
+        dialog.get_by_text("tablet was added").wait_for()
+        press(page, "Close")
+        choose(page, "tablet")
+
+        for verb, peer in (("Renew", "ada"), ("Move", "cy")):
+            page.locator("#detail").get_by_role("button", name=f"{verb}…", exact=True).click()
+            press(page, verb)
+            file = dialog.get_by_role("textbox", name="Configuration").input_value()
+            assert file.startswith(f"# tablet via {peer}")
+            press(page, "Close")
+            address = re.search(r"Address = ([0-9a-f:]+)", file)[1]
+            page.locator("#detail").get_by_text(address).first.wait_for()
 
 
-def test_the_web_uis_own_hints_are_for_problems_that_exist_and_name_no_command(page):
-    hints = page.evaluate("import('./problem_words.js').then((module) => module.HINTS)")
-    assert hints.keys() <= KINDS.keys()
-    assert not FOREIGN.search(" ".join(hints.values()))
+def test_the_settings_say_that_the_recovery_code_is_not_saved(page):
+    open_tab(page, "Settings")
+    page.locator("#panel code", has_text="smeg-cli recovery-code home").wait_for()
+
+
+def test_a_button_replaces_the_command_of_a_hint(page):
+    problem = with_action({"code": "exit-gone", "message": "it is gone", "hint": "run `smeg-cli exit off`"})
+    page.route("**/status", lambda route: route.fulfill(json={**route.fetch().json(), "problems": [problem]}))
+    page.reload()
+    page.locator("#attention").get_by_role("button", name="Open Routes").click()
+    page.locator("#tabs [aria-current]", has_text="Routes").wait_for()
+    assert page.locator("#attention code", has_text="exit off").is_hidden()
+    page.unroute_all(behavior="ignoreErrors")
 
 
 def test_a_token_with_a_typographic_dash_is_called_invalid(browser, api):
@@ -113,7 +136,7 @@ def test_a_token_with_a_typographic_dash_is_called_invalid(browser, api):
         page.goto(api.url)
         page.locator("[name=token]").fill("abc\N{EN DASH}def")
         press(page, "Sign in")
-        assert not FOREIGN.search(page.get_by_role("alert").filter(has_text="token is not valid").inner_text())
+        assert not FOREIGN.search(page.get_by_role("alert").filter(has_text="missing or invalid").inner_text())
 
 
 def test_the_rules_show_a_person_as_typed(page, api):

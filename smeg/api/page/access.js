@@ -2,7 +2,6 @@
 
 import { requireDelivered } from "./client.js";
 import { choice, close, field, meshField, open, setOptions } from "./dialog.js";
-import { warningInPageWords } from "./error_words.js";
 import { comparable, readable } from "./names.js";
 import { hint } from "./panel.js";
 import { capitalized, commands, dateAndTime, errorText, h } from "./words.js";
@@ -32,7 +31,7 @@ export const isGuest = ({ tags }) => tags.includes("guest");
 export const expiryWords = (ends) =>
   ends ? `${ends <= now() ? "expired" : "expires"} on ${dateAndTime(ends)}` : "is permanent";
 export const cautions = (problems = []) =>
-  problems.map((one) => h("p", { class: "caution" }, commands(capitalized(readable(errorText(warningInPageWords(one)))))));
+  problems.map((one) => h("p", { class: "caution" }, commands(capitalized(readable(errorText(one))))));
 export const leaseNote = (name) =>
   `${name} signs in, so the sign-on service sets the expiry. It extends the access while the provider accepts ` +
   "the account, and after an expiry a new sign-in restores it. To end it, disable the account, and remove the person.";

@@ -1,7 +1,7 @@
 // The buttons in the details of a machine.
 
 import { changeAccess } from "./access.js";
-import { renewDevice } from "./devices.js";
+import { disableOrEnable, moveDevice, renewDevice } from "./devices.js";
 import * as members from "./members.js";
 import { button, forAdmins } from "./panel.js";
 import * as profile from "./profile.js";
@@ -28,7 +28,7 @@ export function actions(node, { client, world, changed, refresh, toast, showPath
     button("Trace path", () => showPath(world.self?.id, node.id)),
   ];
   if (node.marks.has("phone"))
-    return [...tests, access, ...deviceActions(node.first, { client, world, changed, refresh, toast })];
+    return [...tests, access, ...deviceActions(node.first, { client, world, changed, refresh })];
   const meshes = world.meshesOf(node);
   const offline = meshes
     .map((mesh) => ({ mesh, row: node.rows.get(mesh.id) }))
@@ -49,22 +49,15 @@ export function actions(node, { client, world, changed, refresh, toast, showPath
 }
 
 // A device's peer or an admin can renew and disable it. The peer removes it, and an admin evicts it.
-function deviceActions(device, { client, world, changed, refresh, toast }) {
+function deviceActions(device, { client, world, changed, refresh }) {
   const line = { row: device, mesh: world.meshes.find((mesh) => mesh.id === device.mesh) };
   const tags = button("Tags…", () => tag(client, [line], (done, text) => changed(text)));
-  const query = device.first_peer_id ? `?peer=${device.first_peer_id}` : "";
-  const [label, method, outcome] = device.disabled
-    ? ["Enable", "DELETE", "is enabled"]
-    : ["Disable", "PUT", "is disabled"];
-  const toggle = () =>
-    client.request(method, `/meshes/${device.mesh}/devices/${device.label}/disabled${query}`).then(
-      () => changed(`${device.name} ${outcome}`),
-      (error) => toast(errorText(error)),
-    );
+  const toggle = () => disableOrEnable(client, device, changed);
   const controls = [
     forAdmins(tags),
     button("Renew…", () => renewDevice(client, world, device, refresh)),
-    device.status === "expired" ? null : button(label, toggle),
+    forAdmins(button("Move…", () => moveDevice(client, world, device, refresh))),
+    device.status === "expired" ? null : button(device.disabled ? "Enable…" : "Disable…", toggle),
     device.added_here
       ? button("Remove…", () => members.removeDevice(client, device, changed), "danger")
       : button("Evict…", () => members.evictDevice(client, device, changed), "danger"),

@@ -84,7 +84,7 @@ function show() {
   table.show(world, view.mesh);
   if (tab.name === "map") showMap();
   refilter();
-  if (view.chosen && !world.nodes.has(view.chosen)) choose(null);
+  if (view.chosen && !world.nodes.has(view.chosen)) choose(world.renewals.get(view.chosen));
   closeIfGone(world);
   showSidePanel();
   followPath();

@@ -1,8 +1,8 @@
 // The problems and notes of the daemon, with their hints, as banners. Notes that are no outage are folded into
 // one line.
 
+import { advice } from "./form_errors.js";
 import { button } from "./panel.js";
-import { problemInPageWords } from "./problem_words.js";
 import { byId, clock, commands, h, plural } from "./words.js";
 
 // The codes of problems and notes about members, each with the statuses of these members.
@@ -49,8 +49,8 @@ export function showAttention({ problems, notes, meshes }, { showStates, showRul
         button("Keep or roll back…", () => showRules(mesh)),
       ),
     ),
-    ...problems.map((problem) => row("problem", problemInPageWords(problem), showThem(problem))),
-    ...outages.map((outage) => row("outage", problemInPageWords(outage), showThem(outage))),
+    ...problems.map((problem) => row("problem", problem, showThem(problem))),
+    ...outages.map((outage) => row("outage", outage, showThem(outage))),
   );
   const others = notes.filter(({ code }) => code !== TRIAL && !OUTAGES.includes(code));
   const gist = h("span", {}, commands(others.map((note) => note.message).join(" · ")));
@@ -58,7 +58,7 @@ export function showAttention({ problems, notes, meshes }, { showStates, showRul
   byId("notes")
     .querySelector("summary")
     .replaceChildren(h("b", {}, plural(others.length, "note")), " ", gist);
-  byId("notes").lastElementChild.replaceChildren(...others.map((note) => row("note", problemInPageWords(note))));
+  byId("notes").lastElementChild.replaceChildren(...others.map((note) => row("note", note)));
 }
 
 const trial = ({ name, rules_trial_until: until }) => ({
@@ -66,5 +66,5 @@ const trial = ({ name, rules_trial_until: until }) => ({
   hint: `They are rolled back at ${clock(until)}, unless an admin keeps them.`,
 });
 
-const row = (kind, { message, hint }, action = null) =>
-  h("div", { class: kind }, h("b", {}, commands(message)), hint ? h("span", {}, commands(hint)) : null, action);
+const row = (kind, problem, control = null) =>
+  h("div", { class: kind }, h("b", {}, commands(problem.message)), advice(problem), control);

@@ -4,14 +4,13 @@
 // The API token is kept for this browser tab only. The token that a link was exchanged for is kept until it ends,
 // because it works only from this machine's address in the mesh.
 
-import { inPageWords } from "./error_words.js";
 import { errorText, sleep } from "./words.js";
 import { idempotencyKey, markAnswered } from "./repeats.js";
 
 export class ApiError extends Error {
   constructor(status, problem) {
     super();
-    Object.assign(this, { status }, inPageWords(problem));
+    Object.assign(this, { status, hint: "", fields: {} }, problem);
   }
 }
 
@@ -24,22 +23,21 @@ export const RETRY_DELAY = 2000; // milliseconds
 let isSignedOut = false;
 
 // A browser does not say why a request has failed.
-export const NO_CONNECTION = inPageWords({ code: "no-connection", message: "this browser cannot reach the web UI" });
+export const NO_CONNECTION = {
+  code: "no-connection",
+  message: "this browser cannot reach the web UI",
+  hint: "check the tunnel, the access rules, and that smeg-api is running",
+};
 
 // HTTP/2 has no status text.
 const proxyError = ({ status }) => ({ code: "proxy", message: `a proxy has answered with HTTP status ${status}` });
 
-export const NOT_DELIVERED = inPageWords({
-  code: "not-delivered",
-  message: "the change is saved, but not yet in force: no member other than its target has confirmed it",
-});
-
 // A request that was not sent has a false answer.
 export function requireDelivered(...answers) {
-  const undelivered = answers.find((answer) => answer?.delivered === false);
+  const { undelivered, failures = [] } = answers.find((answer) => answer?.undelivered) ?? {};
   if (!undelivered) return;
-  const failures = (undelivered.failures ?? []).map(({ message }) => `; this has failed: ${message}`);
-  throw new ApiError(200, { ...NOT_DELIVERED, message: NOT_DELIVERED.message + failures.join("") });
+  const message = [undelivered.message, ...failures.map((one) => `this has failed: ${one.message}`)].join("; ");
+  throw new ApiError(200, { ...undelivered, message });
 }
 
 const LINK_REFUSED = "This link does not work at this address. Open it exactly as you got it, or get a new one.";

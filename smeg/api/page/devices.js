@@ -1,13 +1,12 @@
-// Adds or renews a phone or a computer with the WireGuard app, and shows its files.
+// Adds, renews, moves or disables a phone or a computer with the WireGuard app, and shows its files.
 
 import { accessFields, expiryWords, tagsInput } from "./access.js";
-import { NOT_DELIVERED } from "./client.js";
-import { remarkInPageWords } from "./device_words.js";
-import { askAtEscape, choice, field, meshField, open, secret } from "./dialog.js";
+import { askAtEscape, caution, choice, close, field, meshField, open, secret } from "./dialog.js";
 import { readable } from "./names.js";
 import { commands, errorText, h, splitWords } from "./words.js";
 
 const DEFAULT_MTU = 1280;
+const ENDPOINT_NOTE = "The public host name or address of the device's peer, optionally with a port.";
 const FOR_PERSON = "The person gets a WireGuard file for a phone or any computer, and needs only WireGuard.";
 
 // `person` is a row of the tab "People", or null if the form asks for the owner. `access` may come from an invitation.
@@ -76,13 +75,45 @@ export function renewDevice(client, world, device, changed) {
     fileForm(client, world, device.mesh, device).fields,
   ];
   open(`Renew ${device.name}`, fields, "Renew", async (values) => {
-    const path = `/meshes/${device.mesh}/devices/${device.label}/files?qr=true`;
     const keepsKind = Boolean(values.automatic) === device.failover;
     const spare = values.spare || (keepsKind ? "" : device.spare);
-    const body = requestBody({ ...values, spare, peer: device.first_peer_id });
-    // The answer has the only copy of the key, so it is shown even if it is not delivered.
-    showFile(await client.send("POST", path, body), `${device.name} has a new configuration`);
+    await replaceFile(client, device, requestBody({ ...values, spare }), `${device.name} has a new configuration`);
     changed();
+  });
+}
+
+export function moveDevice(client, world, device, changed) {
+  const peers = world.members.map((node) => node.rows.get(device.mesh)).filter((row) => row?.role === "peer");
+  const others = peers.filter((row) => row.node !== device.first_peer_id).map((row) => [row.node, row.name]);
+  if (!others.length) return open(`Move ${device.name}`, [h("p", {}, "The mesh has no other peer.")], null);
+  const fields = [
+    h("p", {}, `The device gets a new configuration, and its old key is banned. ${device.first_peer} need not be online.`),
+    field("New peer", choice("new_peer", others)),
+    field("Endpoint", h("input", { name: "endpoint", placeholder: "auto", autocapitalize: "none" }), ENDPOINT_NOTE),
+  ];
+  open(`Move ${device.name}`, fields, "Move", async (values) => {
+    await replaceFile(client, device, values, `${device.name} has a configuration for its new peer`);
+    changed();
+  });
+}
+
+async function replaceFile(client, device, body, title) {
+  const path = `/meshes/${device.mesh}/devices/${device.label}/files?qr=true`;
+  // The answer has the only copy of the key, so it is shown even if it is not delivered.
+  showFile(await client.send("POST", path, { ...body, peer: device.first_peer_id }), title);
+}
+
+export function disableOrEnable(client, device, changed) {
+  const [verb, method, effect] = device.disabled
+    ? ["Enable", "DELETE", "It connects again with the configuration that it has."]
+    : ["Disable", "PUT", "It loses its access until it is enabled, and keeps its name and its addresses."];
+  const path = `/meshes/${device.mesh}/devices/${device.label}/disabled?peer=${device.first_peer_id}`;
+  const progress = h("p", { class: "hint", role: "status", hidden: true }, `Waiting for its peer ${device.first_peer}…`);
+  open(`${verb} ${device.name}?`, [h("p", {}, effect), progress], verb, async (values, form) => {
+    progress.hidden = false;
+    const { warning } = await client.request(method, path).finally(() => (progress.hidden = true));
+    if (form.isConnected) close();
+    changed([`${device.name} is ${verb.toLowerCase()}d`, warning].filter(Boolean).join("; "));
   });
 }
 
@@ -96,6 +127,8 @@ function fileForm(client, world, firstMesh, device, tags = tagsInput()) {
   const showWarning = () => (warning.hidden = !warning.textContent || endpoint.value !== "");
   endpoint.addEventListener("input", showWarning);
   const [peer, spare] = [choice("peer", []), choice("spare", [])];
+  const failover = h("input", { name: "automatic", type: "checkbox", checked: device?.failover });
+  spare.onchange = () => (failover.disabled = spare.value === "none" || !(spare.value || device.spare));
   let latest = null; // the last request for an endpoint
   const showPeer = async (mesh, id) => {
     const request = (latest = client.get(`/meshes/${mesh}/device-endpoint${id ? `?peer=${id}` : ""}`));
@@ -104,7 +137,7 @@ function fileForm(client, world, firstMesh, device, tags = tagsInput()) {
     peer.value = id ?? known.peer ?? world.self?.id;
     for (const option of spare.options) option.hidden = option.value === peer.value;
     endpoint.placeholder = known.endpoint ?? "";
-    warning.replaceChildren(...commands(remarkInPageWords(known.warning)));
+    warning.replaceChildren(...commands(known.warning));
     showWarning();
   };
   const chooseMesh = (mesh) => {
@@ -117,6 +150,7 @@ function fileForm(client, world, firstMesh, device, tags = tagsInput()) {
     ];
     spare.replaceChildren(...choice("spare", spares).children);
     spare.selectedIndex = 0;
+    spare.onchange();
     peer.replaceChildren(...choice("peer", named(rows)).children);
     peer.selectedIndex = -1; // until the daemon has chosen one
     peer.onchange = () => showPeer(mesh, peer.value);
@@ -124,7 +158,6 @@ function fileForm(client, world, firstMesh, device, tags = tagsInput()) {
   };
   chooseMesh(firstMesh);
   const exit = h("input", { name: "exit", type: "checkbox", checked: device?.uses_exit });
-  const failover = h("input", { name: "automatic", type: "checkbox", checked: device?.failover });
   const networks = input("networks", options.networks?.join(", "), "auto");
   networks.disabled = exit.checked;
   exit.addEventListener("change", () => (networks.disabled = exit.checked));
@@ -137,7 +170,7 @@ function fileForm(client, world, firstMesh, device, tags = tagsInput()) {
   ];
   const fields = [
     device ? null : field("Connects through", peer, "Only an admin can choose another machine."),
-    field("Endpoint", endpoint, "The public host name or address of the device's peer, optionally with a port."),
+    field("Endpoint", endpoint, ENDPOINT_NOTE),
     warning,
     h("label", { class: "check" }, exit, "Route its internet traffic through the mesh"),
     field("Spare peer", spare, "It serves the device while the first peer is down."),
@@ -198,11 +231,11 @@ function showFile(made, title, isSpare = false) {
     made.spare_configuration ? h("button", { type: "button", onclick: () => showFile(made, title, !isSpare) }, other) : null,
   ];
   const remarks = [
-    made.delivered === false ? h("p", { class: "caution" }, `The old key may still work: ${errorText(NOT_DELIVERED)}`) : null,
+    made.undelivered ? caution(`The old key may still work: ${errorText(made.undelivered)}`) : null,
     h("p", {}, "Its DNS name is ", h("code", {}, readable(made.dns_name)), "."),
     made.ends ? h("p", {}, `Its access ${expiryWords(made.ends)}.`) : null,
     ...made.remarks.map((remark) =>
-      h("p", { class: made.warnings.includes(remark) ? "caution" : "hint" }, commands(remarkInPageWords(remark))),
+      h("p", { class: made.warnings.includes(remark) ? "caution" : "hint" }, commands(remark)),
     ),
   ];
   const heading = isSpare ? readable(`The spare tunnel of ${made.name}, through ${made.spare}`) : title;

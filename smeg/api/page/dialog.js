@@ -1,6 +1,5 @@
 // Forms, the dialog that shows one form at a time, and parts that several forms share.
 
-import { NOT_DELIVERED } from "./client.js";
 import { copyText } from "./clipboard.js";
 import { clearErrors, showError } from "./form_errors.js";
 import { toast } from "./toasts.js";
@@ -60,6 +59,8 @@ export function restoreFocusIn(container) {
 
 export const errorBox = () => h("p", { class: "wrong error", role: "alert", hidden: true });
 
+export const caution = (text) => h("p", { class: "caution" }, commands(text));
+
 // Opens a form in the dialog.
 export function open(title, fields, button, done, dangerous = false) {
   const cancel = h("button", { type: "button", class: "cancel", onclick: close }, button ? "Cancel" : "Close");
@@ -107,7 +108,7 @@ export async function whileSending(control, send) {
     await send();
   } catch (error) {
     // The form's change is saved, so there is nothing to correct in it.
-    if (error.code === NOT_DELIVERED.code) open("Not yet in force", [h("p", {}, capitalized(errorText(error)))], null);
+    if (error.code === "not-delivered") open("Not yet in force", [caution(capitalized(errorText(error)))], null);
     else if (container.isConnected && !container.closest("dialog:not([open])")) showError(container, error);
     else toast(errorText(error));
   } finally {

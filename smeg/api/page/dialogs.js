@@ -2,6 +2,7 @@
 
 import { cancellations, finish } from "./access.js";
 import { meshField, close, field, open, dialogElement } from "./dialog.js";
+import { fieldError } from "./form_errors.js";
 import { warnOfLosses } from "./members.js";
 import { h } from "./words.js";
 
@@ -113,7 +114,10 @@ export function askToken(done, message) {
       ),
     ].filter(Boolean),
     "Sign in",
-    async (values) => done(values.token.trim()),
+    (values) =>
+      done(values.token.trim()).catch((error) => {
+        throw error.status === 401 ? fieldError("token", error.message) : error; // Its hint is for programs.
+      }),
   );
   dialogElement().querySelector(".cancel").remove();
 }

@@ -28,7 +28,8 @@ export function showAuthority(world, meshes) {
   const isMereMember = ({ id }) => world.ownRow(id) && !world.isAdminOf(id);
   const isLimited = meshes.length > 0 && meshes.every(isMereMember);
   const names = meshes.map((mesh) => mesh.name).join(", ");
-  const reason = `${world.ownName} is not an admin of ${names}. To invite machines or change access, use the web UI of an admin.`;
+  const admins = [...new Set(meshes.flatMap((mesh) => mesh.admins ?? []))].join(" or ");
+  const reason = `${world.ownName} is not an admin of ${names}. To invite machines or change access, ask an admin${admins && ` (${admins})`}.`;
   document.body.classList.toggle("no-admin", isLimited);
   byId("authority").hidden = !isLimited;
   byId("authority").replaceChildren(h("span", {}, reason));

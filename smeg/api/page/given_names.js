@@ -3,7 +3,6 @@
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { button, card, empty, forAdmins, hint, liveList } from "./panel.js";
-import { problemInPageWords } from "./problem_words.js";
 import { addForm, editRecord } from "./record_form.js";
 import { removeRecord } from "./records.js";
 import { editServiceButton } from "./services.js";
@@ -53,7 +52,7 @@ function nameList(context, { names, accepted, notes, outages }) {
   return [
     rows.length ? table(rows, columns, (row) => buttons(context, row)) : empty("No DNS records yet."),
     accepted.length && hint(`${own} accepts records in ${accepted.join(", ")}.`),
-    notes.map(problemInPageWords).map((note) => hint(`${note.message}: ${note.hint}`)),
+    notes.map((note) => hint(`${note.message}: ${note.hint}`)),
   ];
 }
 

@@ -4,7 +4,7 @@ import { cancellations } from "./access.js";
 import { choice, meshField, close, closeWithout, field, open } from "./dialog.js";
 import { table } from "./lookups.js";
 import { button, hint } from "./panel.js";
-import { errorText, h, sleep } from "./words.js";
+import { capitalized, errorText, h, sleep } from "./words.js";
 
 export { rights } from "./rights.js";
 
@@ -126,8 +126,10 @@ export function adminList(client, world, mesh, { admins, root }, changed) {
     button("Add an admin…", () => makeAdmin(client, world, [mesh], changed, null, admins)),
     admins.length > 1 && button("Delete the root key…", () => forgetRoot(client, world, mesh, changed), "danger"),
   ];
+  const unsaved = world.status.notes.filter(({ code }) => code === "admin-key-only-here");
   return [
     table(admins, ["name", "since", "expires"], remove),
+    ...unsaved.map((note) => hint(capitalized(errorText(note)))),
     root ? h("p", { class: "beside" }, buttons) : hint(noRootKey(world)),
   ];
 }

@@ -5,7 +5,6 @@
 
 import { cancellations } from "./access.js";
 import { close, open, requestButton } from "./dialog.js";
-import { warningInPageWords } from "./error_words.js";
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { showCommand } from "./other_machine.js";
@@ -73,7 +72,7 @@ function revoke({ client, changed }, permission, losses) {
     const answer = await client.request("POST", `/meshes/${meshId}/revocations`, { node, ...revocationOf(permission) });
     close();
     const summary = answer.changed ? `${name} may no longer ${what}` : `${name} no longer had this permission`;
-    const warnings = answer.warnings.map((warning) => `Warning: ${errorText(warningInPageWords(warning))}`);
+    const warnings = answer.warnings.map((warning) => `Warning: ${errorText(warning)}`);
     changed([summary, ...cancellations(answer), ...warnings].join(". "));
   };
   open(`Revoke the permission of ${name} to ${what}?`, fields, "Revoke", send, true);

@@ -1,7 +1,7 @@
 // The dialogs that change this node: its name, its alias and description, its services, and its WireGuard key.
 
 import { choice, close, field, meshField, open, requestButton } from "./dialog.js";
-import { fieldError } from "./error_words.js";
+import { fieldError } from "./form_errors.js";
 import { table } from "./lookups.js";
 import { comparable, readable } from "./names.js";
 import { showCommand } from "./other_machine.js";

@@ -1,7 +1,7 @@
 // What DNS records and services share: one name belongs to at most one of them.
 
 import { close, open } from "./dialog.js";
-import { pathSegment } from "./error_words.js";
+import { pathSegment } from "./form_errors.js";
 import { readable } from "./names.js";
 import { collator, h } from "./words.js";
 

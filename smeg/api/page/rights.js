@@ -3,7 +3,7 @@
 import { cancellations, checkRemovable } from "./access.js";
 import { requireDelivered } from "./client.js";
 import { choice, close, field, meshField, open } from "./dialog.js";
-import { fieldError, warningInPageWords } from "./error_words.js";
+import { fieldError } from "./form_errors.js";
 import { comparable, readable } from "./names.js";
 import { lossesOf } from "./users.js";
 import { errorText, h, splitWords } from "./words.js";
@@ -103,7 +103,7 @@ export function rights(client, world, node, changed) {
     requireDelivered(tagsAdded, revoked, granted);
     if (granted && !revoked && values.how === "revocations") checkRevoked(node.name, before.rights, granted, others);
     close();
-    const warnings = (granted?.warnings ?? []).map((warning) => `Warning: ${errorText(warningInPageWords(warning))}`);
+    const warnings = (granted?.warnings ?? []).map((warning) => `Warning: ${errorText(warning)}`);
     const outcome = [tags && tagWords(node.name, tags), granted && rightWords(node.name, granted)];
     changed([...outcome.filter(Boolean), ...cancellations(revoked, granted), ...warnings].join(". "));
   });

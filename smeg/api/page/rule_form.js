@@ -1,7 +1,7 @@
 // The form beside the YAML, which adds a rule from pickers. smeg-api writes the YAML (smeg/acl/editing.py).
 
 import { choice, field, form, setOptions } from "./dialog.js";
-import { fieldError } from "./error_words.js";
+import { fieldError } from "./form_errors.js";
 import { readable } from "./names.js";
 import { collator, h, splitWords } from "./words.js";
 

@@ -64,12 +64,21 @@ export const marksOf = (row) =>
     phone: row.role === "phone",
   }).flatMap(([mark, has]) => (has ? [mark] : []));
 
+// A namesake that was there before is another device.
+function renewalsBetween(before, after) {
+  const onlyIn = (nodes, others) => [...nodes.values()].filter(({ id, marks }) => marks.has("phone") && !others.has(id));
+  const nameOf = ({ first }) => `${first.mesh} ${first.label}`;
+  const added = new Map(onlyIn(after, before).map((node) => [nameOf(node), node.id]));
+  return new Map(onlyIn(before, after).map((node) => [node.id, added.get(nameOf(node))]));
+}
+
 export class World {
   constructor() {
     this.status = null;
     this.meshes = [];
     // Members by node id, and phones by key: {id, name, state, marks, rows by mesh id, first: the first of these rows}
     this.nodes = new Map();
+    this.renewals = new Map(); // by their former ids, those of the phones that got a new key in the last update
     this.self = undefined; // the node that serves the web UI
     this.members = []; // the nodes without the phones
     this.distantMeshes = []; // meshes that this node is not in: {name, from, bridges: [node id or name]}
@@ -103,6 +112,7 @@ export class World {
       const statuses = [...node.rows.values()].map((row) => row.status);
       node.state = BEST_FIRST.find((one) => statuses.includes(one)) ?? statuses[0];
     }
+    this.renewals = renewalsBetween(this.nodes, nodes);
     this.nodes = nodes;
     this.members = [...nodes.values()].filter((node) => !node.marks.has("phone") && !node.first.isOut);
     this.self = this.members.find((node) => node.marks.has("self"));

@@ -21,7 +21,6 @@ from smeg.cli.program import report, shared_options, show_done, show_warning, wi
 from smeg.cli.reach import reach_option
 from smeg.cli.settings import CliSettings
 from smeg.commands.devices import (
-    DISABLE_DEVICE,
     ENABLE_DEVICE,
     LIST_DEVICES,
     MAX_DEVICE_LIFETIME,
@@ -242,10 +241,9 @@ def disable(settings: CliSettings, mesh: str, name: str) -> None:
 
     Run this on its peer or an admin. The device keeps its name, its addresses and its tags.
     """
-    from smeg.client.devices import locate_device
+    from smeg.client.devices import suspend_device
 
-    peer, label = locate_device(settings.ask, mesh, name)
-    result = peer.ask(DISABLE_DEVICE({"mesh": mesh, "name": label}))
+    result = suspend_device(settings.ask, mesh, name)
     show_done(settings, result, f"{name} is disabled" if result["changed"] else f"{name} was disabled already")
     show_warning(settings, result.get("warning"))
     if result["spare"] and settings.machine_format is None:

@@ -119,7 +119,7 @@ def _show_used(settings: CliSettings, result: UsedExits, node: str | None) -> No
         if idle := [name for name in result["standby"] if name not in used]:
             report("note", f"on standby: {', '.join(idle)}")
     else:
-        report_error(Problem(**result["problem"]))
+        report_error(Problem(result["problem"]["code"], result["problem"]["message"], result["problem"]["hint"]))
         meanwhile = "" if result["or_direct"] else ", and the kill switch blocks direct internet traffic"
         report("note", f"this host stays set to use {names}{meanwhile}")
     for note in result["notes"]:
