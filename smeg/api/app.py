@@ -5,7 +5,6 @@ from typing import Any, NotRequired, TypedDict
 
 from fastapi import Depends, FastAPI, Security
 from fastapi.security import HTTPBearer
-from fastapi.staticfiles import StaticFiles
 
 from smeg import __version__
 from smeg.api import (
@@ -29,9 +28,11 @@ from smeg.api import (
     web,
 )
 from smeg.api.daemon import Daemon
+from smeg.api.deltas import Deltas
 from smeg.api.idempotency import Outcomes
 from smeg.api.mesh_access import MeshAccess
 from smeg.api.operations import declared_operations
+from smeg.api.page_files import PageFiles
 from smeg.api.responses import V1_PREFIX, install_error_handlers, reject_unknown_parameters
 from smeg.api.schemas import response_model
 from smeg.commands.values import ProblemRow
@@ -91,7 +92,8 @@ def make_app(daemon: Daemon, mesh_access: MeshAccess | None = None) -> FastAPI:
     v1_errors: dict[int | str, dict[str, Any]] = {code: errors[code] for code in (401, 403, 408, 413, 415, 422, 429)}
     app.include_router(v1.router, prefix=V1_PREFIX, responses=v1_errors, dependencies=checks, tags=["predecessor"])
     install_error_handlers(app)
-    app.mount("/", StaticFiles(directory=WEB_UI_FOLDER, html=True))
+    app.add_middleware(Deltas)
+    app.mount("/", PageFiles(WEB_UI_FOLDER))
     return app
 
 

@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
 
-from starlette.datastructures import Headers
+from starlette.datastructures import Headers, MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from smeg.api.daemon import http_status
@@ -263,14 +263,15 @@ def _replay_body(body: bytes, receive: Receive) -> Receive:
 
 
 def _with_security_headers(send: Send, path: str) -> Send:
-    """Wrap `send` to add the headers that forbid caching, framing and cross-origin use of the response."""
+    """Wrap `send` to add the headers that forbid framing and cross-origin use, and by default caching."""
     csp = _API_CSP if path.startswith(API_PREFIX) else _PAGE_CSP
-    added = {**_SECURITY_HEADERS, "content-security-policy": csp, "cache-control": "no-store"}
+    added = {**_SECURITY_HEADERS, "content-security-policy": csp}
 
     async def send_with_headers(message: Message) -> None:
         if message["type"] == "http.response.start":
-            extra = [(name.encode(), value.encode()) for name, value in added.items()]
-            message = {**message, "headers": [*message.get("headers", ()), *extra]}
+            headers = MutableHeaders(scope=message)
+            headers.update(added)
+            headers.setdefault("cache-control", "no-store")
         await send(message)
 
     return send_with_headers

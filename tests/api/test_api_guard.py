@@ -190,7 +190,7 @@ def test_a_client_that_hangs_up_before_its_stream_begins_frees_its_slot(tmp_path
 
 
 def test_every_answer_forbids_browsers_to_cache_and_embed_it(api: Service) -> None:
-    for path in ("/", PATH, "/nowhere", "/api/nowhere"):
+    for path in ("/", PATH, "/nowhere", "/api/nowhere", "/api/v2/status"):
         _, headers, _ = api.send("GET", path, headers={"Authorization": f"Bearer {api.token}"})
         assert headers["cache-control"] == "no-store"
         assert headers["x-content-type-options"] == "nosniff"

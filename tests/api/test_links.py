@@ -59,6 +59,13 @@ def test_a_browser_signs_in_once_with_a_link_and_stays_until_it_is_removed(home,
         page.wait_for_selector("#live.good", state="attached")
         assert len(home.as_owner("GET", "/web")["sign_ins"]) == 1
 
+        with page.expect_event("load"):
+            page.goto(f"{home.page}#token={home.api_token}")
+        open_tab(page, "Settings")
+        page.get_by_role("button", name="Sign out").click()
+        page.get_by_role("textbox", name="Token").wait_for()
+        assert home.as_owner("GET", "/web")["sign_ins"] == []
+
 
 def test_a_token_works_only_from_its_address_and_without_a_proxy(home):
     token, server = home.sign_in(), home.server.host

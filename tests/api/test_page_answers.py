@@ -174,7 +174,7 @@ def test_the_page_agrees_with_python_on_what_a_prefix_contains(browser: Browser,
 
 def test_a_device_without_recent_handshakes_is_not_simply_online(browser: Browser, home: Home) -> None:
     def as_if_switched_off(route: Route) -> None:
-        listed = route.fetch().json()
+        listed = route.fetch(headers=route.request.headers | {"delta-base": "none"}).json()
         listed["statics"][0] |= {"presence": "online", "condition": "alive", "handshake_age": 7 * 60}
         route.fulfill(json=listed)
 

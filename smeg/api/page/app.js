@@ -16,13 +16,14 @@ import { actions } from "./actions.js";
 import { Answers } from "./answers.js";
 import { PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
 import { showAttention } from "./attention.js";
-import { clickEnded } from "./clicks.js";
+import { clickEnded, keepingSelection } from "./clicks.js";
 import { Client, NO_CONNECTION, SIGNED_OUT, signIn, signOut, storeToken } from "./client.js";
 import { Connection, showNotConnected } from "./connection.js";
 import { showDetail } from "./detail.js";
 import { addDevice } from "./devices.js";
 import { closeIfGone, restoreFocusIn } from "./dialog.js";
 import * as dialogs from "./dialogs.js";
+import { noteDaemonIsBack } from "./form_errors.js";
 import * as frame from "./frame.js";
 import { Graph } from "./graph.js";
 import { followHealth, showHealth } from "./health.js";
@@ -70,7 +71,9 @@ function showAnswersSoon() {
   }, ANSWER_DELAY);
 }
 
-function show() {
+const show = () => keepingSelection(showAll);
+
+function showAll() {
   const tab = currentTab();
   markTab(tab);
   if (!client || !world.status) return;
@@ -78,6 +81,7 @@ function show() {
   frame.showMeshes(world, tab.meshes, tab.meshes === "one" ? currentMesh()?.id : view.mesh, selectMesh);
   frame.showAuthority(world, meshesShownIn(tab));
   showAttention(world.status, { showStates, showRules });
+  frame.foldBanners();
   byId("invite").disabled = byId("add-phone").disabled = !world.meshes.length;
   followHealth(world);
   showHealth(world, view.mesh);
@@ -307,6 +311,11 @@ byId("zoom").addEventListener("click", (event) => ZOOM[event.target.dataset.zoom
 document.addEventListener("visibilitychange", () => client && !document.hidden && refresh());
 PREFERS_DARK.addEventListener("change", recolour);
 NARROW.addEventListener("change", show);
+addEventListener("resize", frame.foldBanners);
+byId("more-banners").addEventListener("click", () => {
+  byId("banners").classList.toggle("unfolded");
+  frame.foldBanners();
+});
 addEventListener("hashchange", show);
 
 function showEvent(event) {
@@ -322,7 +331,10 @@ async function begin(token) {
   dialogs.close();
   world.events = events.reverse();
   connection = new Connection(client, world, {
-    onupdate: show,
+    onupdate() {
+      show();
+      noteDaemonIsBack();
+    },
     onevent: showEvent,
     onrefused: () => signOut(SIGNED_OUT),
   });

@@ -4,6 +4,7 @@
 // The API token is kept for this browser tab only. The token that a link was exchanged for is kept until it ends,
 // because it works only from this machine's address in the mesh.
 
+import { baseOf, wholeAnswer } from "./deltas.js";
 import { errorText, sleep } from "./words.js";
 import { idempotencyKey, markAnswered } from "./repeats.js";
 
@@ -122,11 +123,14 @@ export class Client {
     this.hasApiToken = token !== localStorage.getItem(KEY);
   }
 
-  // Ends the sign-in at smeg-api too, if the token came from a link. Resolves to a message if that fails.
+  // Ends this browser's sign-in by a link, also while the tab uses the API token. Resolves to a message if that fails.
   async signOut() {
+    const linked = localStorage.getItem(KEY);
+    localStorage.removeItem(KEY);
     try {
-      if (localStorage.getItem(KEY)) await this.request("DELETE", "/sign-in");
+      if (linked) await new Client(linked).request("DELETE", "/sign-in");
     } catch (error) {
+      if (error.status === 401) return; // It has ended already.
       return `This browser has forgotten its token, but the token may still be valid: ${error.message}`;
     }
   }
@@ -145,7 +149,9 @@ export class Client {
   async send(method, path, content) {
     const headers = { ...this.headers };
     if (content !== undefined) headers["Content-Type"] = "application/json";
-    if (method !== "GET") headers["Idempotency-Key"] = idempotencyKey(method, path, content);
+    const base = baseOf(path);
+    if (method === "GET") headers["Delta-Base"] = base.id;
+    else headers["Idempotency-Key"] = idempotencyKey(method, path, content);
     let response;
     try {
       response = await fetch(`api/v2${path}`, { method, headers, body: JSON.stringify(content), cache: "no-store" });
@@ -153,7 +159,7 @@ export class Client {
       throw new ApiError(0, NO_CONNECTION);
     }
     const isJson = response.headers.get("Content-Type")?.startsWith("application/json");
-    const answer = isJson ? await response.json() : await response.text();
+    const answer = isJson ? await wholeAnswer(path, base, response) : await response.text();
     // Any other error comes from a proxy, which may have forwarded the request.
     if (response.ok || answer.error) markAnswered(headers["Idempotency-Key"]);
     if (!response.ok) throw new ApiError(response.status, answer.error ?? proxyError(response));

@@ -39,7 +39,16 @@ export function showError(container, error) {
   const box = boxOf(container);
   box.replaceChildren(...parts(rest, error));
   box.hidden = false;
+  box.dataset.code = error.code;
   box.scrollIntoView({ block: "nearest" });
+}
+
+// The request has still failed, so its error stays. But it must not say that the daemon is down.
+export function noteDaemonIsBack() {
+  for (const box of document.querySelectorAll(".error[data-code=daemon-not-running]:not([hidden])")) {
+    box.dataset.code = "";
+    box.replaceChildren("Nothing was done, because the daemon was down. It is back, so try again.");
+  }
 }
 
 export function clearErrors(container) {

@@ -35,6 +35,22 @@ export function showAuthority(world, meshes) {
   byId("authority").replaceChildren(h("span", {}, reason));
 }
 
+const BANNERS_SHARE = 0.16; // of the window's height; in an outage, the machines need the rest
+
+// Shows as many whole banners as fit, but at least one, and a button for the others.
+export function foldBanners() {
+  const banners = [...byId("attention").children];
+  const more = byId("more-banners");
+  for (const banner of banners) banner.hidden = false;
+  const limit = byId("attention").getBoundingClientRect().top + BANNERS_SHARE * innerHeight;
+  const beyond = (line) => banners.slice(1).filter((banner) => banner.getBoundingClientRect().bottom > line);
+  more.hidden = !beyond(limit).length;
+  const folded = more.hidden ? [] : beyond(limit - more.offsetHeight);
+  const isUnfolded = byId("banners").classList.contains("unfolded");
+  more.textContent = isUnfolded ? "Show fewer" : `Show ${count(folded.length)} more`;
+  for (const banner of folded) banner.hidden = !isUnfolded;
+}
+
 export const showLive = () => showPill("good", "live");
 
 export const hideLive = () => showPill("", "");

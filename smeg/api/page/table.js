@@ -1,9 +1,9 @@
 // The table of machines. Only the visible rows are in the page, so that it can sort and filter thousands.
 
-import { clickEnded } from "./clicks.js";
+import { clickEnded, keepingSelection } from "./clicks.js";
 import { COLUMNS, descriptionOf, tagsWidth } from "./columns.js";
 import { comparable, readable } from "./names.js";
-import { collator, count, h, plural, statusWords } from "./words.js";
+import { collator, count, h, plural, splitWords, statusWords } from "./words.js";
 import { marksOf } from "./world.js";
 
 const HEIGHTS = { roomy: 46, dense: 32, narrow: 54 }; // pixels of a row; on a narrow screen it has two lines
@@ -114,7 +114,7 @@ export class Table {
 
   // Filters and sorts the lines. `matching` gets the ids of their nodes, or null for all.
   arrange() {
-    const filters = this.filter.toLowerCase().split(/\s+/).filter(Boolean).map(filterFor);
+    const filters = splitWords(this.filter.toLowerCase()).map((word) => filterFor(word, this.lines));
     const found = this.lines.filter(
       (line) => (!this.states.size || this.states.has(line.row.status)) && filters.every((one) => one(line)),
     );
@@ -170,7 +170,7 @@ export class Table {
     this.pending ??= requestAnimationFrame(async () => {
       await clickEnded();
       this.pending = null;
-      this.#render();
+      keepingSelection(() => this.#render());
     });
   }
 
@@ -250,15 +250,25 @@ export class Table {
 // Names in other scripts are found as people write them, too.
 const searchable = (text) => (text.includes("xn--") ? `${text}\n${readable(text)}` : text).toLowerCase();
 
+const NAMES_OF = {
+  is: ({ marks }) => (marks.includes("phone") ? [...marks, "device"] : marks),
+  tag: ({ row }) => row.tags,
+  user: ({ row }) => [row.owner],
+  mesh: ({ mesh }) => [mesh.name],
+};
+
 // Turns a word of the filter into a test for a line.
-function filterFor(word) {
+function filterFor(word, lines) {
   const [, field, value] = word.match(/^(state|role|mesh|is|tag|user):(.+)$/) ?? [];
-  if (field === "is") return (line) => line.marks.includes(value);
+  if (field in NAMES_OF) {
+    const wanted = comparable(value);
+    const names = (line) => NAMES_OF[field](line).map(comparable);
+    const hasWhole = (line) => names(line).includes(wanted);
+    // A whole name finds no longer ones, because "Select all" may follow.
+    return lines.some(hasWhole) ? hasWhole : (line) => names(line).some((name) => name.startsWith(wanted));
+  }
   if (field === "state")
     return ({ row }) => [row.status, row.presence, row.condition].some((one) => one.startsWith(value));
-  if (field === "tag") return (line) => line.row.tags.map(comparable).includes(comparable(value));
-  if (field === "user") return (line) => comparable(line.row.owner) === comparable(value);
-  if (field === "mesh") return (line) => comparable(line.mesh.name).startsWith(comparable(value));
   if (field) return (line) => line.row[field].startsWith(value);
   // Only whole words of the description count, or "mac" would find "this machine".
   return (line) => line.words.includes(word) || line.description.includes(word);

@@ -1,0 +1,98 @@
+"""Measures the bytes that Chromium and smeg-api exchange, with the HTTP headers of both directions.
+
+The daemon has prepared answers, in which every member's counters, ages and round-trip time change at each refresh. The
+browser's clock is moved on, so that ten minutes pass quickly.
+"""
+
+from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from unittest.mock import patch
+
+from smeg.api.serving import Connection
+from tests.api.api_service import api_service
+from tests.api.canned_meshes import team
+from tests.conftest import CHROMIUM
+from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+
+REFRESH_SECONDS = 5
+REFRESHES = 120
+# Counts the requests whose headers have not arrived.
+COUNT_REQUESTS = """{
+  const plain = fetch;
+  window.unanswered = 0;
+  window.fetch = (...request) => (unanswered++, plain(...request).finally(() => unanswered--));
+}"""
+
+
+def measure(members: int) -> Iterator[tuple[str, str]]:
+    from playwright.sync_api import sync_playwright
+
+    sizes: list[int] = []
+
+    class Counted(Connection):
+        def connection_made(self, transport):
+            write = transport.write
+            transport.write = lambda data: (sizes.append(len(data)), write(data))
+            super().connection_made(transport)
+
+        def data_received(self, data):
+            sizes.append(len(data))
+            super().data_received(data)
+
+    with (
+        TemporaryDirectory() as folder,
+        canned_daemon(Path(folder, "run", "control.sock")) as daemon,
+        patch("smeg.api.serving.Connection", Counted),
+        patch("smeg.api.guard.RATE", 10_000),
+        api_service(daemon.path) as api,
+        sync_playwright() as playwright,
+    ):
+        _serve_busy_mesh(daemon, members)
+        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
+        page = browser.new_page(reduced_motion="reduce", viewport={"width": 390, "height": 500})
+        page.add_init_script(COUNT_REQUESTS)
+        page.clock.install()
+
+        def settle() -> None:
+            page.wait_for_selector("#live.good", state="attached")
+            for _ in range(2000):
+                if not page.evaluate("unanswered"):
+                    return
+                page.wait_for_timeout(5)
+            raise TimeoutError("the page's requests do not end")
+
+        for load in ("first", "second"):
+            page.goto("about:blank")
+            sizes.clear()
+            page.goto(f"{api.url}/#token={api.token}")
+            settle()
+            yield f"the {load} load", f"{sum(sizes) / 1e3:.1f} kB"
+
+        sizes.clear()
+        for _ in range(REFRESHES):
+            with page.expect_response("**/members"):
+                page.clock.fast_forward(1000 * REFRESH_SECONDS)
+            settle()
+        hours = REFRESHES * REFRESH_SECONDS / 3600
+        yield "an open tab", f"{sum(sizes) / hours / 1e6:.1f} MB an hour"
+        browser.close()
+
+
+def _serve_busy_mesh(daemon: CannedDaemon, members: int) -> None:
+    mesh = team(members).as_admin()
+    rows, chance = mesh.members["home"], mesh.chance
+    for row in chance.choices(rows, k=200):
+        mesh.happened(chance.choice(("back", "pruned")), "home", row["name"])
+    mesh.serve(daemon)
+    with_new_counters = daemon.answers["members"]
+
+    def with_new_ages(said):
+        for row in rows:
+            row["handshake_age"] = round((row["handshake_age"] + chance.uniform(4.9, 5.3)) % 120, 1)
+            row["path_age"] = row.get("path_age", chance.randrange(90_000)) + REFRESH_SECONDS
+            row["preshared_key_age"] = row.get("preshared_key_age", chance.randrange(3600)) + REFRESH_SECONDS
+            row["round_trip_ms"] = round(chance.uniform(5, 80), 2)
+        return with_new_counters(said)
+
+    daemon.answers["members"] = with_new_ages
