@@ -1,4 +1,4 @@
-"""Shrinks the lists that an open web UI fetches again and again: by gzip, and by delta encoding in the manner of RFC 3229.
+"""Shrinks the lists that an open web UI keeps fetching: by gzip, and by delta encoding in the manner of RFC 3229.
 
 A client that sends `Delta-Base` gets an `Answer-Id`, which is its next base. If the base is still known here, the
 response has `Delta-Base` too, and its body is a delta (`delta_of`). `smeg/api/page/deltas.js` applies it.

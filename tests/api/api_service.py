@@ -101,7 +101,7 @@ def api_service(socket: Path, sign_ins: SignIns | None = None) -> Iterator[Servi
         port = listening.getsockname()[1]
         policy = AccessPolicy(allowed_hosts("127.0.0.1", port, ()), Secret(token.encode()), loopback_names("127.0.0.1"))
         daemon = Daemon(socket, 10 * PATIENCE)
-        access = sign_ins and MeshAccess(daemon, sign_ins, MeshListeners(port), lambda problem: None)
+        access = MeshAccess(daemon, sign_ins, MeshListeners(port), lambda problem: None) if sign_ins else None
         server = make_server(Guard(make_app(daemon, access), policy, access))
         if access:
             access.attach(server)

@@ -4,24 +4,31 @@ The daemon has prepared answers, in which every member's counters, ages and roun
 browser's clock is moved on, so that ten minutes pass quickly.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Any
 from unittest.mock import patch
 
 from smeg.api.serving import Connection
 from tests.api.api_service import api_service
 from tests.api.canned_meshes import team
 from tests.conftest import CHROMIUM
-from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.canned_daemon import Answer, CannedDaemon, canned_daemon
 
 REFRESH_SECONDS = 5
 REFRESHES = 120
-# Counts the requests whose headers have not arrived.
-COUNT_REQUESTS = """{
+INSTRUMENTS = """{
   const plain = fetch;
   window.unanswered = 0;
   window.fetch = (...request) => (unanswered++, plain(...request).finally(() => unanswered--));
+  const now = Date.now;
+  let ahead = 0;
+  Date.now = () => now() + ahead;
+  window.refreshAfter = (seconds) => {
+    ahead += 1000 * seconds;
+    document.dispatchEvent(new Event("visibilitychange"));
+  };
 }"""
 
 
@@ -31,12 +38,17 @@ def measure(members: int) -> Iterator[tuple[str, str]]:
     sizes: list[int] = []
 
     class Counted(Connection):
-        def connection_made(self, transport):
+        def connection_made(self, transport: Any) -> None:
             write = transport.write
-            transport.write = lambda data: (sizes.append(len(data)), write(data))
+
+            def write_counted(data: bytes) -> None:
+                sizes.append(len(data))
+                write(data)
+
+            transport.write = write_counted
             super().connection_made(transport)
 
-        def data_received(self, data):
+        def data_received(self, data: bytes) -> None:
             sizes.append(len(data))
             super().data_received(data)
 
@@ -51,15 +63,15 @@ def measure(members: int) -> Iterator[tuple[str, str]]:
         _serve_busy_mesh(daemon, members)
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
         page = browser.new_page(reduced_motion="reduce", viewport={"width": 390, "height": 500})
-        page.add_init_script(COUNT_REQUESTS)
-        page.clock.install()
+        page.add_init_script(INSTRUMENTS)
 
         def settle() -> None:
             page.wait_for_selector("#live.good", state="attached")
             for _ in range(2000):
-                if not page.evaluate("unanswered"):
+                counted = len(sizes)
+                page.wait_for_timeout(20)
+                if not page.evaluate("unanswered") and counted == len(sizes):
                     return
-                page.wait_for_timeout(5)
             raise TimeoutError("the page's requests do not end")
 
         for load in ("first", "second"):
@@ -72,7 +84,7 @@ def measure(members: int) -> Iterator[tuple[str, str]]:
         sizes.clear()
         for _ in range(REFRESHES):
             with page.expect_response("**/members"):
-                page.clock.fast_forward(1000 * REFRESH_SECONDS)
+                page.evaluate(f"refreshAfter({REFRESH_SECONDS})")
             settle()
         hours = REFRESHES * REFRESH_SECONDS / 3600
         yield "an open tab", f"{sum(sizes) / hours / 1e6:.1f} MB an hour"
@@ -86,8 +98,9 @@ def _serve_busy_mesh(daemon: CannedDaemon, members: int) -> None:
         mesh.happened(chance.choice(("back", "pruned")), "home", row["name"])
     mesh.serve(daemon)
     with_new_counters = daemon.answers["members"]
+    assert callable(with_new_counters)
 
-    def with_new_ages(said):
+    def with_new_ages(said: Mapping[str, Any]) -> Answer:
         for row in rows:
             row["handshake_age"] = round((row["handshake_age"] + chance.uniform(4.9, 5.3)) % 120, 1)
             row["path_age"] = row.get("path_age", chance.randrange(90_000)) + REFRESH_SECONDS
