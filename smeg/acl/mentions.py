@@ -9,7 +9,7 @@ from smeg.acl.parser import MAX_TEXT, canonical_name
 from smeg.config.yaml_diagnostics import LINE_BREAK
 from smeg.config.yaml_nodes import compose
 
-_AMONG_OTHERS = "take only this person's name out of that list"
+_AMONG_OTHERS = "take only this person, or their machine, out of that list"
 _ONLY_IN_GROUP = "replace this person in that group, which has nobody else"
 # Without its only name, a `from` or `to` would be left out, and that means everybody.
 _ONLY_IN_RULE = "remove that whole rule"

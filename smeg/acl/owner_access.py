@@ -31,7 +31,8 @@ def reached_by_owners(access: Access, disabled: Collection[str] = ()) -> Iterato
     owner_ids = {tag for entity in access.entities for tag in entity.tags if is_owner_id(tag)}
     # The internet needs an exit node, and no member enforces rules for another mesh. `all` excludes the internet.
     served = access.where(lambda entity: bool(entity.via))
-    areas = access.bitmap(ALL) & served, access.bitmap(INTERNET) & served
+    internet = access.bitmap(INTERNET) & served
+    areas = access.bitmap(ALL) & served, internet
 
     for owner_id in sorted(owner_ids):
         machines = access.bitmap(f"tag:{owner_id}") & enabled
@@ -39,6 +40,14 @@ def reached_by_owners(access: Access, disabled: Collection[str] = ()) -> Iterato
             some = "" if sources == machines else describe(sources, 0).text
             reached = describe(destinations, sources) if exits == ANY_EXIT else internet_via(access, exits)
             yield Reached(owner_id, some, reached.text, format_services(services))
+        if not internet and (services := _internet_in_reach(access, machines)):
+            yield Reached(owner_id, "", "the internet, once the mesh has an exit node", format_services(services))
+
+
+def _internet_in_reach(access: Access, machines: Bitmap) -> Services:
+    of_reach = (rule for rule in access.resolved if rule.reach is not None and rule.sources & machines)
+    to_internet = (rule for rule in of_reach if rule.destinations & access.bitmap(INTERNET))
+    return union(service for rule in to_internet for service in rule.rule.services)
 
 
 def _grants(access: Access, machines: Bitmap, areas: Collection[Bitmap]) -> dict[_Scope, Services]:

@@ -7,10 +7,11 @@ import orjson
 
 from smeg.acl.absent_hosts import with_absent_hosts
 from smeg.acl.access import Access
-from smeg.acl.entities import Entity, as_network, host_name_resolver, known_entities, service_names
+from smeg.acl.bindings import Holders
+from smeg.acl.entities import Entity, Kind, as_network, host_name_resolver, known_entities, service_names
 from smeg.acl.parser import INTERNET
 from smeg.acl.reach import Reach, services_of
-from smeg.acl.services import format_services, intersection, read_service, without
+from smeg.acl.services import format_services, intersection, read_service, union, without
 from smeg.acl.signed_rules import NO_RULES, CheckedRules, SignedRules, check, rules_of
 from smeg.acl.users import PREFIX as USER
 from smeg.acl.users import owner_ids
@@ -67,7 +68,15 @@ def bind_reach(inventory: Inventory, owner_id: str, wanted: Sequence[Reach], mes
 
     items = frozenset(replace(bound[each.destination], port=port) for each in wanted for port in _ports(each))
     hint = "if that is a mistake, run `smeg-cli revoke --owner NAME --reach DEST`"
-    return BoundReach(items, [Problem("rules-warning", message, hint) for _, message in checked.warnings])
+    warnings = [Problem("rules-warning", message, hint) for _, message in checked.warnings]
+    if INTERNET in names and not _has_exit_node(inventory.facts):
+        message = "the mesh has no exit node, so this reach does not give the internet yet"
+        warnings.append(Problem("no-exit", message, "run `smeg-cli exit offer` on a member"))
+    return BoundReach(items, warnings)
+
+
+def _has_exit_node(facts: MeshFacts) -> bool:
+    return any(each.kind is Kind.INTERNET and each.via for each in known_entities(facts))
 
 
 def without_items(items: frozenset[ReachItem], unwanted: Mapping[str, Reach], hosts: Sequence[Entity]) -> BoundReach:
@@ -90,13 +99,30 @@ def without_items(items: frozenset[ReachItem], unwanted: Mapping[str, Reach], ho
         split |= {each: text for each in same if intersection(services_of(each), reach.services)}
         removed |= covered
         if not covered:
-            message = f"{text} is not an item of this reach, so nothing is revoked for it"
-            warnings.append(Problem("not-in-reach", message, "give an item as `smeg-cli owners` shows it"))
+            warnings.append(_not_in_reach(text))
 
     if wider := min(split.keys() - removed, default=None):
         message = f"nothing was changed: {split[wider]} is only a part of {wider}"
         raise LocalError("bad-argument", message, f"revoke {wider}, then grant what may stay")
     return BoundReach(items - removed, warnings)
+
+
+def without_exactly(items: frozenset[ReachItem], texts: Sequence[str], holders: Holders) -> BoundReach:
+    """Remove the items that are listed as one of `texts`."""
+    listed_as = {item: str(holders.renamed(item)) for item in items}
+    kept = frozenset(item for item in items if listed_as[item] not in texts)
+    return BoundReach(kept, [_not_in_reach(text) for text in texts if text not in listed_as.values()])
+
+
+def _not_in_reach(text: str) -> Problem:
+    message = f"{text} is not an item of this reach, so nothing is revoked for it"
+    return Problem("not-in-reach", message, "give an item as `smeg-cli owners` shows it")
+
+
+def is_covered(item: ReachItem, items: Iterable[ReachItem]) -> bool:
+    """Whether `items` have all of its ports for the same destination."""
+    same = (each for each in items if (each.destination, each.ids) == (item.destination, item.ids))
+    return not without(services_of(item), union(service for each in same for service in services_of(each)))
 
 
 def _refuse_misread_ports(inventory: Inventory, wanted: Sequence[Reach], meshes: Mapping[str, str]) -> None:

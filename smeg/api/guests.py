@@ -7,11 +7,11 @@ from fastapi import APIRouter
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.client.guests import check_newcomer
-from smeg.client.owners import NamingLine, RuleLine, access_of, rules_naming
+from smeg.client.owners import NamingLine, RuleLine, access_of, remaining_rules, rules_naming
 from smeg.commands.declaration import Http
 from smeg.commands.invitations import Destinations, NewcomerOptions, Tags
 from smeg.commands.rules import RULES, RULES_BRIEF, RulesChange
-from smeg.commands.values import Constraints, InMesh, NodeName, ProblemRow
+from smeg.commands.values import Constraints, InMesh, NodeName, ProblemRow, problem_row
 
 router = APIRouter()
 
@@ -34,6 +34,8 @@ class GuestRequest(InMesh):
 
 class GuestPlan(TypedDict):
     warnings: list[ProblemRow]
+    widening: str | None
+    """If the owner is a guest already: which of her machines and invitations would gain by this reach."""
     text: str
     """The present rules in YAML, which a guest does not change. Empty if the mesh has none."""
     version: int
@@ -51,10 +53,17 @@ def check_guest(daemon: Daemon, arguments: GuestRequest) -> GuestPlan:
     """Validate the `reach` of an invitation or a device. Nothing is changed."""
     request = NewcomerOptions(mesh=arguments["mesh"], owner=arguments["owner"], reach=arguments["reach"])
     request["tags"] = arguments.get("tags", [])
-    warnings = check_newcomer(daemon.ask, request)["warnings"]
+    checked = check_newcomer(daemon.ask, request)
     rules = daemon.ask(RULES_BRIEF({"mesh": arguments["mesh"]}))
-    text = rules["text"] or ""
-    return GuestPlan(warnings=warnings, text=text, version=rules["version"], wide_lines=[], losses=[], bridged=[])
+    return GuestPlan(
+        warnings=checked["warnings"],
+        widening=checked.get("widening"),
+        text=rules["text"] or "",
+        version=rules["version"],
+        wide_lines=[],
+        losses=[],
+        bridged=[],
+    )
 
 
 class FirstRules(TypedDict):
@@ -76,10 +85,13 @@ class OwnerRulesRequest(InMesh):
 
 class OwnerRules(TypedDict):
     rules: list[NamingLine]
+    warnings: list[ProblemRow]
+    """What her eviction would say about these lines."""
 
 
 @operation(router, Http("GET /meshes/{mesh}/owners/{owner}/rules"))
 def owner_rules(daemon: Daemon, arguments: OwnerRulesRequest) -> OwnerRules:
-    """The access rules that name a person. They stay when she is evicted."""
+    """The access rules that name a person or one of her machines. They stay when she is evicted."""
     access = access_of(daemon.ask, arguments["mesh"], arguments["owner"])
-    return {"rules": rules_naming(daemon.ask, arguments["mesh"], access)}
+    rules = rules_naming(daemon.ask, arguments["mesh"], access)
+    return {"rules": rules, "warnings": list(map(problem_row, remaining_rules(rules)))}

@@ -7,12 +7,13 @@ from fastapi import APIRouter
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.client import people
+from smeg.client.outdated_devices import list_devices, outdated_since
 from smeg.client.owners import access_of
 from smeg.client.people import ExtendedOwner, People, extend_access, list_people
 from smeg.commands.declaration import Http
 from smeg.commands.invitations import Lasts
-from smeg.commands.owners import ChangedReach, ReachChange
-from smeg.commands.values import Constraints, InMesh
+from smeg.commands.owners import ChangedReach, ReachChange, RevokeReachRequest
+from smeg.commands.values import Constraints, InMesh, problem_row
 
 router = APIRouter()
 
@@ -42,10 +43,14 @@ def extend_owner(daemon: Daemon, arguments: ExtendOwnerRequest) -> ExtendedOwner
 @operation(router, Http("POST /meshes/{mesh}/owners/{owner}/grants"))
 def grant_reach(daemon: Daemon, arguments: ReachChange) -> ChangedReach:
     """Add destinations to the reach of a guest. Needs an admin key on this node, and 2.0 on all members."""
-    return people.grant_reach(daemon.ask, arguments)
+    devices = list_devices(daemon.ask, arguments["mesh"])
+    granted = people.grant_reach(daemon.ask, arguments)
+    if outdated := outdated_since(daemon.ask, arguments["mesh"], devices):
+        granted["warnings"].append(problem_row(outdated))
+    return granted
 
 
 @operation(router, Http("POST /meshes/{mesh}/owners/{owner}/revocations"))
-def revoke_reach(daemon: Daemon, arguments: ReachChange) -> ChangedReach:
+def revoke_reach(daemon: Daemon, arguments: RevokeReachRequest) -> ChangedReach:
     """Remove destinations from the reach of a guest. One without ports stands for all of its ports."""
     return people.revoke_reach(daemon.ask, arguments)

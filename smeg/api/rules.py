@@ -8,7 +8,7 @@ from smeg.acl.editing import with_rule
 from smeg.acl.parser import read
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
-from smeg.client.connections import Breakage, Connections, breakage, connections_of
+from smeg.client.connections import Breakage, Connections, Remark, breakage, breakage_remarks, connections_of
 from smeg.client.member_verdicts import MemberVerdict, check_on_member
 from smeg.client.rules_undo import preview_previous, restore_previous
 from smeg.client.rules_wait import await_enforcement
@@ -71,7 +71,8 @@ def _checked(daemon: Daemon, arguments: RulesToCheck, request: Request) -> Check
 
 
 class RulesDiff(CheckedForClient, Breakage):
-    pass
+    remarks: list[Remark]
+    """What `rules diff` says about the real connections."""
 
 
 @operation(router, Http("POST /meshes/{mesh}/rules/diff"))
@@ -80,7 +81,8 @@ def diff_rules(daemon: Daemon, arguments: RulesToCheck, request: Request) -> Rul
     answer only if this node has an admin key. Nothing is changed."""
     checked = _checked(daemon, arguments, request)
     rebind = arguments.get("rebind") or ()
-    return {**checked, **breakage(daemon.ask, arguments["mesh"], arguments["text"], checked["affected"], rebind)}
+    broken = breakage(daemon.ask, arguments["mesh"], arguments["text"], checked["affected"], rebind)
+    return {**checked, **broken, "remarks": list(breakage_remarks(broken))}
 
 
 class PreviewRequest(InMesh):

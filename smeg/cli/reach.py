@@ -1,5 +1,6 @@
 """Declares the options for guests, `--reach` and `--member`, and reports a reach."""
 
+import sys
 from collections.abc import Callable, Collection, Iterable
 from functools import wraps
 from typing import Any
@@ -7,8 +8,11 @@ from typing import Any
 import click
 
 from smeg.cli.outdated_devices import noting_outdated_devices
+from smeg.cli.output import confirm
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
+from smeg.client.guests import check_newcomer
+from smeg.commands.invitations import NewcomerOptions
 
 _option = click.option(
     "--reach", multiple=True, metavar="NAME[:PORTS]",
@@ -28,10 +32,21 @@ def reach_option(command: Callable[..., Any]) -> Callable[..., Any]:
         if not values["reach"]:
             return command(*args, **values)
         settings = click.get_current_context().ensure_object(CliSettings)
+        _confirm_widening(settings, {"mesh": values["mesh"], "owner": values["owner"], "reach": list(values["reach"])})
         with noting_outdated_devices(settings, values["mesh"]):
             return command(*args, **values)
 
     return _option(with_reach)
+
+
+def _confirm_widening(settings: CliSettings, request: NewcomerOptions) -> None:
+    """A reach belongs to a person, so one for a new machine also widens that of her others. Raises `click.Abort`."""
+    widening = check_newcomer(settings.ask, request).get("widening")
+    if not widening:
+        return
+    report("warning", widening)
+    if settings.machine_format is None and sys.stdin.isatty():
+        confirm("Is this the same person, and is that intended?", abort=True)
 
 
 def report_reach(owner: str | None, reach: list[str]) -> None:

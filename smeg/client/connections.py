@@ -3,8 +3,9 @@
 A member that records nothing is an error, and never an empty list.
 """
 
-from collections.abc import Iterable, Sequence
-from typing import TypedDict
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Literal, TypedDict
 
 from smeg.client.member_reports import find_member
 from smeg.client.questions import ask_each, ask_member
@@ -22,6 +23,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.questions import OUTCOME_OF_ERROR
 from smeg.commands.values import NodeName
 from smeg.errors import Problem, RemoteError, SmegError
+from smeg.util.notation import first_few, short_duration
 
 MAX_PAGES = 300
 """More than a full log has."""
@@ -58,6 +60,11 @@ class Breakage(TypedDict):
     incomplete: list[str]
     covers: int | None
     """The shortest coverage among the checked members. None if there are none."""
+
+
+class Remark(TypedDict):
+    label: Literal["would break", "may break", "not checked", "note", "warning"]
+    text: str
 
 
 def connections_of(ask: Ask, mesh: str, node: str = "", source: str = "", denied: bool = False) -> Connections:
@@ -97,6 +104,33 @@ def breakage(ask: Ask, mesh: str, text: str, members: Sequence[NodeName], rebind
         "incomplete": sorted({name for log in logs for name in log["incomplete"]}),
         "covers": min((log["covers"] for log in logs), default=None),
     }
+
+
+def breakage_remarks(result: Breakage) -> Iterator[Remark]:
+    """The result in words."""
+    for row in result["would_break"]:
+        yield Remark(label="would break", text=_last_use(row))
+    for row in result["may_break"]:
+        yield Remark(label="may break", text=_last_use(row))
+
+    names_by_reason: defaultdict[str, list[str]] = defaultdict(list)
+    for member in result["not_checked"]:
+        names_by_reason[member["reason"]].append(member["name"])
+    for reason, names in names_by_reason.items():
+        yield Remark(label="not checked", text=f"{first_few(names)} ({reason})")
+    if result["covers"] is not None:
+        yield Remark(label="note", text=f"the check of real connections covers {short_duration(result['covers'])}")
+    if result["incomplete"]:
+        yield Remark(label="warning", text=missing_rows_warning(result["incomplete"]))
+
+
+def missing_rows_warning(sources: Iterable[str]) -> str:
+    return f"rows are missing for {first_few(sources)}, because of too many different connections"
+
+
+def _last_use(row: ConnectionRow) -> str:
+    connection = f"{row['from']} to {row['to']} {row['port']}".rstrip()
+    return f"{connection}, last used {short_duration(row['age'])} ago"
 
 
 def _read_and_judge(

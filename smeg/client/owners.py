@@ -50,7 +50,7 @@ class EvictedOwner(EvictedMachines, Delivered):
     ended_reach: list[str]
     """The destinations that this person could reach as a guest."""
     rules: list[NamingLine]
-    """The lines of the access rules that name this person. They stay."""
+    """The lines of the access rules that name this person or one of her machines. They stay."""
 
 
 class OwnerAccess(NamedTuple):
@@ -116,7 +116,7 @@ def _only_owner(name: str, examples: Mapping[str, str]) -> str:
 
 
 def rules_naming(ask: Ask, mesh: str, access: OwnerAccess) -> list[NamingLine]:
-    """The lines of the access rules that name this person. Raises `LocalError`."""
+    """The lines of the access rules that name this person or one of her machines. Raises `LocalError`."""
     # Imported late: it loads the parser of the rules, which `smeg-cli owners` does not need.
     from smeg.acl.mentions import mentions
 
@@ -126,6 +126,9 @@ def rules_naming(ask: Ask, mesh: str, access: OwnerAccess) -> list[NamingLine]:
     bound = rules.get("owner_ids", {})
     names = {f"tag:{access.id}", *(f"user:{each['owner']}" for each in held), *bound}
     names = {name for name in names if bound.get(name, access.id) == access.id}
+    for name, id_ in rules.get("machine_ids", {}).items():
+        if any(each["id"] == id_ if each["device"] else each["id"].startswith(id_) for each in access.machines):
+            names.add(name)
     text = rules["text"]
     found = mentions(text, names) if text else []
     return [{"line": each.line, "text": each.text, "advice": each.advice} for each in found]
@@ -143,7 +146,14 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
     replies: list[Delivered] = []
     ended_reach = []
     has_ended_name = False
-    # This comes first, because nothing would show an interrupted run that it is missing.
+    rules = []
+    unread_rules = []
+    try:
+        rules = rules_naming(ask, mesh, access)  # Once a device is evicted, nothing links its name to her.
+    except LocalError as error:  # This must not prevent the evictions.
+        unread_rules.append(problem_row(error.problem))
+
+    # This is the first change, because nothing would show an interrupted run that it is missing.
     if access.id.startswith(NAMED):
         try:
             with suppress_codes("unknown-command"):  # The daemon still runs 2.0.0.
@@ -179,11 +189,7 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
     result["failures"] += failures
     result["warnings"] += map(problem_row, _remaining_tokens(ask, mesh))
 
-    rules = []
-    try:
-        rules = rules_naming(ask, mesh, access)
-    except LocalError as error:  # The evictions are done, and must be reported.
-        result["warnings"].append(problem_row(error.problem))
+    result["warnings"] += unread_rules
     result["warnings"] += map(problem_row, remaining_rules(rules))
 
     changed = result["changed"] or has_ended_name or bool(cancelled or removed or ended_reach)

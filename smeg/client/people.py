@@ -16,6 +16,7 @@ from smeg.commands.owners import (
     OwnedRole,
     OwnedToken,
     ReachChange,
+    RevokeReachRequest,
 )
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem
@@ -134,9 +135,9 @@ def grant_reach(ask: Ask, change: ReachChange) -> ChangedReach:
     return ask(GRANT_REACH({"mesh": change["mesh"], "owner": owner.id, "reach": change["reach"]}))
 
 
-def revoke_reach(ask: Ask, change: ReachChange) -> ChangedReach:
+def revoke_reach(ask: Ask, change: RevokeReachRequest) -> ChangedReach:
     owner = access_of(ask, change["mesh"], change["owner"])
-    return ask(REVOKE_REACH({"mesh": change["mesh"], "owner": owner.id, "reach": change["reach"]}))
+    return ask(REVOKE_REACH({**change, "owner": owner.id}))
 
 
 def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int, *, from_expiry: bool = False) -> ExtendedOwner:

@@ -54,6 +54,8 @@ class CheckedNewcomer(TypedDict):
     """For a guest: the subnets in that reach."""
     uses_exit: bool
     """Whether the request's `reach` has the internet."""
+    widening: NotRequired[str]
+    """Says which machines and invitations of an existing guest would gain by the request's `reach`, if any."""
     warnings: list[ProblemRow]
 
 

@@ -115,6 +115,11 @@ class GrantReachRequest(ReachChange):
     """The names of this node's meshes by id, which a reach may name. The Node actor adds them."""
 
 
+class RevokeReachRequest(ReachChange):
+    exact: NotRequired[bool]
+    """Remove only the items that are listed with exactly these texts, whatever other items they overlap."""
+
+
 class ChangedReach(OwnedReach, Changed, Delivered):
     warnings: list[ProblemRow]
 
@@ -124,7 +129,7 @@ GRANT_REACH = Command(
     actor="mesh", effect="update", requires=("members", "documents"),
 )  # fmt: skip
 REVOKE_REACH = Command(
-    "revoke-reach", ReachChange, ChangedReach, "Remove destinations from the reach of a guest.",
+    "revoke-reach", RevokeReachRequest, ChangedReach, "Remove destinations from the reach of a guest.",
     actor="mesh", effect="update", requires=("documents",),
     timeout_seconds=CHANGE_TIMEOUT_SECONDS,
 )  # fmt: skip

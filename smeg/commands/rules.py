@@ -118,6 +118,8 @@ class RulesBrief(TypedDict):
     version: int
     text: str | None
     without_nftables: list[EnforcingMember]
+    machine_ids: NotRequired[dict[str, str]]
+    """For each name of a machine in the rules: the start of the member's id, or the device's address."""
     owner_ids: NotRequired[dict[str, str]]
 
 

@@ -8,8 +8,9 @@ import pytest
 
 from actors.control.reports.members.device_files import DeviceFiles
 from smeg.acl.services import read_service
-from smeg.api import devices, invitations
-from smeg.api.guests import check_guest
+from smeg.api import devices, invitations, people
+from smeg.api.guests import check_guest, owner_rules
+from smeg.commands.owners import OWNER_ACCESS
 from smeg.errors import LocalError
 from smeg.model.settings.owners import owner_tag
 from smeg.model.settings.reaches import as_texts
@@ -222,3 +223,52 @@ def test_the_command_that_outdates_the_file_of_her_device_says_so(admin, monkeyp
         assert "phone needs a new file for this; run `smeg-cli device renew phone`" in " ".join(done.stderr.split())
         admin.world.run(2)
     assert "new file" not in admin.cli("grant", "--owner", "priya", "--reach", "nas:80").stderr
+
+
+def test_a_grant_by_the_api_names_the_device_that_needs_a_new_file(admin, daemon, monkeypatch):
+    monkeypatch.setattr(DeviceFiles, "_unmapped_subnets", [IPv4Network("172.16.0.0/16")])
+    add_phone(admin, *GUEST)
+    granted = people.grant_reach(daemon, {"mesh": MESH, "owner": "priya", "reach": ["172.16.0.9:80"]})
+    assert "phone needs a new file for this" in [each["message"] for each in granted["warnings"]]
+
+
+@pytest.mark.parametrize("removed", ["nas", "nas:80", "nas:http"])
+def test_an_exact_revocation_spares_the_items_that_overlap_it(admin, daemon, removed):
+    items = {"nas", "nas:80", "nas:http"}
+    admin.does("invite", "--member", "--owner", "priya", *(f"--reach={each}" for each in items))
+    request = {"mesh": MESH, "owner": "priya", "reach": [removed], "exact": True}
+    assert set(people.revoke_reach(daemon, request)["reach"]) == items - {removed}
+    assert [each["code"] for each in people.revoke_reach(daemon, request)["warnings"]] == ["not-in-reach"]
+
+
+def test_a_reach_for_a_new_machine_asks_before_it_widens_that_of_her_others(admin, daemon, monkeypatch):
+    def widening(owner, item):
+        return check_guest(daemon, {"mesh": MESH, "owner": owner, "reach": [item]})["widening"]
+
+    add_phone(admin, "--owner", "priya", "--reach", "nas:80")
+    assert "also gives nas:ssh to phone" in widening("priya", "nas:ssh")
+    assert widening("priya", "nas:http") is widening("omar", "nas:ssh") is None
+
+    monkeypatch.setattr("smeg.cli.reach.sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True)))
+    for command in (("invite", "--member"), ("device", "add", "tablet")):
+        declined = admin.cli(*command, *GUEST, "--lasts", "1d", input="n\n")
+        assert (declined.exit_code != 0, "is a guest already" in declined.stderr) == (True, True)
+    assert (reach(admin), admin.shows("list-tokens")["tokens"]) == (["nas:80"], [])
+    assert admin.cli(*INVITE, input="y\n").exit_code == 0
+    assert reach(admin) == ["nas:80", "nas:ssh"]
+
+
+def test_the_internet_without_an_exit_node_is_said_to_wait_for_one(admin, daemon):
+    add_phone(admin, *GUEST)
+    granted = admin.does("grant", "--owner", "priya", "--reach", "internet")
+    assert [each["code"] for each in granted["warnings"]] == ["no-exit"]
+    listed = daemon.ask(OWNER_ACCESS({"mesh": MESH}))["access"]
+    assert "the internet, once the mesh has an exit node" in [row["to"] for row in listed]
+
+
+def test_her_eviction_names_the_rules_that_name_her_machines(admin, daemon):
+    add_phone(admin, *GUEST)
+    apply(admin, f"allow:\n- {{from: {admin.name}}}\n- {{from: phone, to: {admin.name}}}\n- {{to: nas}}\n")
+    admin.does("grant", "nas", "--owner", "priya")
+    assert [each["line"] for each in owner_rules(daemon, {"mesh": MESH, "owner": "priya"})["rules"]] == [3, 4]
+    assert [each["line"] for each in admin.does("evict-owner", "priya", "--yes")["rules"]] == [3, 4]

@@ -19,9 +19,9 @@ tests:
 
 def test_only_the_lines_that_spell_her_name_are_found_each_with_its_advice():
     assert [(each.line, each.text, each.advice) for each in mentions(RULES, ["user:ada"])] == [
-        (2, "eng: [user:ada, user:bo]", "take only this person's name out of that list"),
+        (2, "eng: [user:ada, user:bo]", "take only this person, or their machine, out of that list"),
         (4, "User:Ada", "replace this person in that group, which has nobody else"),
-        (7, "{from: [user:ada, user:adam], to: nas}", "take only this person's name out of that list"),
+        (7, "{from: [user:ada, user:adam], to: nas}", "take only this person, or their machine, out of that list"),
         (9, "from: user:ada", "remove that whole rule"),
         (11, "{from: user:ada, to: nas, reach: yes}", "remove that test"),
     ]

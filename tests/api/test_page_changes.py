@@ -157,6 +157,11 @@ def test_a_cancelled_invitation_leaves_nothing(browser: Browser, home: Home, nam
         dialog.get_by_role("combobox", name="Destination").select_option("ada")
         press(page, "Invite a Linux machine as a member instead")
         dialog.get_by_label("join as a member").check()
+        if reach:
+            press(page, "Invite")
+            dialog.get_by_text("omar is a guest already").wait_for()
+            assert not held
+            dialog.get_by_label("This is the same person").check()
         with page.expect_request("**/invites"):
             press(page, "Invite")
         press(page, "Cancel")
@@ -172,7 +177,7 @@ def test_a_rule_is_added_once(browser: Browser, home: Home) -> None:
         page.get_by_role("combobox", name="Source").select_option("cy")
         page.get_by_role("combobox", name="Destination").select_option("ada")
         for _ in range(2):
-            with page.expect_response("**/rules/check"):
+            with page.expect_response("**/rules/diff"):
                 press(page, "Add rule")
         assert rules_text(page).input_value().count("from: cy, to: ada") == 1
 

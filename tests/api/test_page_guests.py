@@ -70,10 +70,7 @@ def test_guests_reach_what_was_chosen_and_nobody_else_loses_access(world, office
         dialog.get_by_label("May reach").select_option("Whatever the access rules allow")
         press(page, "Invite a Linux machine as a member instead")
         press(page, "Invite")
-        dialog.get_by_role("alert").get_by_text("say what tom may reach").wait_for()
-        press(page, "Add a phone instead")
-        press(page, "Add")
-        dialog.get_by_role("alert").get_by_text("say what tom may reach").wait_for()
+        dialog.get_by_role("alert").get_by_text("choose a destination").wait_for()
         press(page, "Cancel")
 
         begin("Priya Nair")

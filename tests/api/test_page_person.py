@@ -3,7 +3,7 @@
 import pytest
 
 from tests.api.api_service import api_service
-from tests.api.pages import open_rules, open_tab, opened, press, rules_text
+from tests.api.pages import open_rules, open_tab, opened, press, row, rules_text, wait_for_message
 from tests.helpers.loopback import daemon_factory, form_mesh
 from tests.helpers.nodes import wait_for_value
 
@@ -63,6 +63,32 @@ def test_her_row_shows_what_she_may_reach_and_a_guest_invitation_changes_no_term
         press_in_row(page, "bo", "Invite…")
         chosen = page.get_by_label("Access lasts").locator(":checked")
         assert chosen.text_content().startswith("Until"), "a permanent invitation does not outweigh her laptop"
+
+
+def test_an_invited_person_has_extend_and_her_tag_is_offered_and_a_row_of_her_reach_is_one_item(browser, mesh):
+    ada, _, api = mesh
+    ada.does("invite", "--member", "--owner=omar", "--lasts=1d", "--tag=audit", "--reach=nas", "--reach=nas:80")
+    with opened(browser, api) as page:
+        open_tab(page, "People")
+        press_in_row(page, "omar", "Reach…")
+        page.get_by_role("dialog").get_by_role("button", name="Remove", exact=True).first.click()
+        wait_for_message(page, "The reach of omar was changed")
+        assert ada.ask("rules", mesh="home")["reaches"]["user--omar"] == ["nas:80"]
+        press_in_row(page, "omar", "Extend…")
+        press(page, "Invite again…")
+        page.get_by_role("heading", name="Invite a machine for omar").wait_for()
+        press(page, "Cancel")
+        open_rules(page)
+        page.locator("[name=source]").select_option("tag:audit")
+
+
+def test_a_bad_tag_for_a_selection_stands_at_its_field(browser, mesh):
+    with opened(browser, mesh[2], refused=[422]) as page:
+        row(page, "nas").get_by_role("checkbox").click()
+        page.locator("#selection [data-action=tag]").click()
+        page.get_by_role("textbox", name="Tags").fill("my_db")
+        press(page, "Save")
+        assert page.locator("dialog [aria-invalid=true]").input_value() == "my_db"
 
 
 def test_a_name_of_spaces_is_refused(browser, mesh):

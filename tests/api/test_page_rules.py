@@ -138,3 +138,33 @@ def test_it_asks_before_a_machine_loses_access_and_undoes_changes(browser, tmp_p
             dialog.get_by_text("The previous rules no longer fit the mesh").wait_for()
             press(page, "Edit them")
             assert rules_text(page).input_value().startswith("allow: [{from: vault}]")
+
+
+def test_enter_applies_the_preview_is_that_of_rules_diff_and_a_name_is_rebound(browser, tmp_path):
+    with daemon_factory() as make:
+        ada, old, new = (make(tmp_path / name) for name in ("ada", "nas", "spare"))
+        for daemon in (ada, old, new):
+            daemon.start()
+        form_mesh("home", ada, old, new)
+        ada.does("rules", "apply", "-", "--yes", input="allow: [{from: non-guests}]")
+        with api_service(ada.socket) as api, opened(browser, api) as page:
+            dialog = page.get_by_role("dialog")
+            open_rules(page)
+            tags = ", ".join(f"tag:{each}" for each in "abcdef")
+            rules_text(page).fill(f"allow: [{{from: [ada, nas]}}, {{from: [{tags}], to: ada, ports: 80}}]")
+            page.get_by_label("Roll back after").press("Enter")
+            dialog.get_by_text("not checked: ").first.wait_for()  # These daemons record no connections.
+            dialog.get_by_text("Show all").first.click()
+            dialog.locator("details[open]", has_text="tag:f").wait_for()
+            press(page, "Apply")
+            page.get_by_text("Version 2 by ada").wait_for()
+
+            ada.does("evict", "nas", "--yes")
+            wait_for("the name is free", lambda: "nas" not in new.members("home"), 20)
+            new.does("rename", "nas")
+            rules_text(page).fill("allow: []")
+            press(page, "Rebind nas…")
+            dialog.get_by_text("nas will gain").first.wait_for()
+            press(page, "Rebind")
+            page.get_by_text("Version 3 by ada").wait_for()
+            assert ada.ask("why", source="nas", destination="ada", port="22")["allowed"]

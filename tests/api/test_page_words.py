@@ -76,6 +76,11 @@ def test_the_errors_of_a_guest_stand_at_their_fields(page):
     dialog.get_by_role("combobox", name="Destination").select_option("cy")
     dialog.get_by_role("combobox", name="Ports").select_option("Other ports…")
     check_refused(page, "reach", "eighty", "Add", "the port is 'eighty'")
+    press(page, "Add another destination")
+    dialog.get_by_role("combobox", name="Destination").last.select_option("ada")
+    dialog.get_by_role("combobox", name="Ports").last.select_option("Other ports…")
+    dialog.get_by_label("Port numbers").first.fill("80")
+    check_refused(page, "reach", "ninety", "Add", "the port is 'ninety'")
 
     dialog.get_by_label("Access lasts").select_option("Until a date…")
     dialog.get_by_label("Last day").fill("2207-01-01")

@@ -8,7 +8,7 @@ from actors.mesh.guest_reach import current_reach, read_within_limit, sign_items
 from actors.mesh.lookup import owner_id
 from smeg.acl.bindings import Holders
 from smeg.acl.entities import known_entities
-from smeg.acl.reach_binding import BoundReach, without_items
+from smeg.acl.reach_binding import BoundReach, without_exactly, without_items
 from smeg.commands.owners import (
     END_OWNER,
     END_REACH,
@@ -17,7 +17,7 @@ from smeg.commands.owners import (
     ChangedReach,
     GrantReachRequest,
     OfOwner,
-    ReachChange,
+    RevokeReachRequest,
 )
 from smeg.commands.values import Changed, problem_row
 from smeg.crdt.inventory import DeviceEntry, Inventory
@@ -41,10 +41,13 @@ def grant_reach(context: MeshContext, arguments: GrantReachRequest) -> Change[Ch
 
 
 @handles(REVOKE_REACH)
-def revoke_reach(context: MeshContext, arguments: ReachChange) -> Change[ChangedReach]:
+def revoke_reach(context: MeshContext, arguments: RevokeReachRequest) -> Change[ChangedReach]:
     owner = _owner(context, arguments)
-    unwanted = read_within_limit(arguments["reach"])
-    after = without_items(current_reach(context, owner.id), unwanted, known_entities(context.facts))
+    before = current_reach(context, owner.id)
+    if arguments.get("exact"):
+        after = without_exactly(before, arguments["reach"], Holders(context.inventory))
+    else:
+        after = without_items(before, read_within_limit(arguments["reach"]), known_entities(context.facts))
     return replace(_sign(context, owner, after), delivery=_delivery(context, owner))
 
 

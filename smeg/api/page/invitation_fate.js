@@ -53,20 +53,12 @@ export async function inviteUnlessCancelled(client, mesh, kind, request, isCance
     const person = (await people()).find(({ tokens }) => tokens.some((token) => token.id === invitation.id));
     // Nobody has seen the token, so this need not be delivered.
     await client.send("DELETE", `${path}/tokens/${invitation.id}`);
-    if (person) await restoreReach(client, path, person, before.find(({ id }) => id === person.id)?.reach ?? []);
+    const former = before.find(({ id }) => id === person?.id)?.reach ?? [];
+    const reach = person?.reach.filter((one) => !former.includes(one)) ?? [];
+    if (reach.length) await client.send("POST", `${path}/owners/${person.id}/revocations`, { reach, exact: true });
     toast("The invitation was cancelled");
   } catch (error) {
     toast(`The invitation was not fully cancelled: ${errorText(error)}. See the tabs People and Settings`);
   }
   return null;
-}
-
-async function restoreReach(client, path, person, former) {
-  const change = (operation, reach) => client.send("POST", `${path}/owners/${person.id}/${operation}`, { reach });
-  const added = person.reach.filter((one) => !former.includes(one));
-  if (!added.length) return;
-  // The ports of one destination are merged, so this may also revoke some that she has had before.
-  const { reach: left } = await change("revocations", added);
-  const lost = former.filter((one) => !left.includes(one));
-  if (lost.length) await change("grants", lost);
 }

@@ -27,6 +27,8 @@ const SHOWN = 200;
 const SHOWN_ACCESS = 3;
 const PLACES = { all: "all machines and subnets", internet: "the internet" };
 const COLUMNS = ["name", "machines", "devices", "invitations", "tags", "may_reach", "next_expiry", "signs_in"];
+const FIXED_INVITATION =
+  "An open invitation keeps its expiry. Extend the access once the machine has joined, or send a longer invitation.";
 const NOBODY =
   "Nobody is listed yet. Give machines and phones an owner, and you can write rules for that person, " +
   "and extend or remove all of their access at once.";
@@ -40,7 +42,9 @@ export function showPeople({ client, world, mesh, changed, refresh, choose }) {
     h(
       "div",
       { class: "beside" },
-      temporaryMachines(person).length ? button("Extend…", () => extend(client, mesh, person, changed)) : null,
+      heldBy(person).some((one) => one.ends)
+        ? button("Extend…", () => extend(client, mesh, person, changed, () => inviteMachine(person)))
+        : null,
       canHaveReach(person) ? button("Reach…", () => changeReach(client, world, mesh, person, changed)) : null,
       button("Invite…", () => inviteMachine(person)),
       button("Add a phone…", () => addPhone(person)),
@@ -71,7 +75,7 @@ export function showPeople({ client, world, mesh, changed, refresh, choose }) {
       const get = (what) => client.get(`/meshes/${mesh.id}/${what}`);
       const unknown = (error) => ({ access: null, error });
       const [{ owners }, reached] = await Promise.all([get("owners"), get("owner-access").catch(unknown)]);
-      rows = owners.map((person) => personRow(person, accessLines(person, reached)));
+      rows = owners.map((person) => personRow(world, mesh, person, accessLines(person, reached)));
       show();
     },
   };
@@ -110,7 +114,10 @@ function invitationWords({ tokens, tags }) {
 const firstFew = (lines) =>
   lines.length > SHOWN_ACCESS ? [...lines.slice(0, SHOWN_ACCESS), `and ${lines.length - SHOWN_ACCESS} more`] : lines;
 
-const personRow = (person, access) => ({
+const deviceWords = (world, mesh, device) =>
+  withState(device) + (nodeOf(world, mesh, device)?.rows.get(mesh.id).outdated?.length ? " (needs a new file)" : "");
+
+const personRow = (world, mesh, person, access) => ({
   person,
   access,
   name: readable(person.title),
@@ -118,7 +125,7 @@ const personRow = (person, access) => ({
     ...person.machines.filter((one) => !one.device).map(withState),
     ...adminRoles(person).map((name) => `${name} (admin role)`),
   ],
-  devices: person.machines.filter((one) => one.device).map(withState),
+  devices: person.machines.filter((one) => one.device).map((one) => deviceWords(world, mesh, one)),
   invitations: invitationWords(person),
   tags: person.tags.map((tag) => tagWords(person, tag)),
   may_reach: firstFew(access).join("; "),
@@ -167,10 +174,11 @@ function nodeOf(world, mesh, machine) {
   return [...world.nodes.values()].find((node) => idIn(node.rows.get(mesh.id)) === machine.id);
 }
 
-function extend(client, mesh, person, changed) {
+function extend(client, mesh, person, changed, inviteAgain) {
   const name = readable(person.title);
   const title = `Extend the access of ${name}`;
   if (person.signs_in) return open(title, [h("p", {}, leaseNote(name))], null);
+  if (!temporaryMachines(person).length) return open(title, [h("p", {}, FIXED_INVITATION)], "Invite again…", inviteAgain);
   const duration = durationField("Time", [], WEEK);
   const start = choice(null, [
     ["expiry", "from each machine's expiry"],
@@ -220,11 +228,8 @@ async function remove(client, world, mesh, person, changed) {
     const unknown = (error) => ({ losses: [{ message: `${machine.name} was not checked: ${error.message}` }] });
     losses.push(...(await client.get(`/meshes/${mesh.id}/losses?node=${machine.id}`).catch(unknown)).losses);
   }
-  const { rules } = await client.get(pathOf(mesh, person, "rules")).catch((error) => {
-    losses.push({ message: `the access rules were not checked: ${error.message}` });
-    return { rules: [] };
-  });
-  losses.push(...rules.map((rule) => remainingRule(rule, person)));
+  const unread = (error) => ({ warnings: [{ message: `the access rules were not checked: ${error.message}` }] });
+  losses.push(...(await client.get(pathOf(mesh, person, "rules")).catch(unread)).warnings);
   if (person.signs_in)
     losses.push({ message: "this person can sign in again", hint: "first disable the account at the provider" });
   const lines = [
@@ -248,8 +253,7 @@ async function remove(client, world, mesh, person, changed) {
     const done = await client.request("POST", pathOf(mesh, person, "evictions"), { reason: values.reason });
     const problems = [
       ...done.failures,
-      ...done.rules.map((rule) => remainingRule(rule, person)),
-      ...done.warnings.filter((one) => one.code !== "rule-remains"),
+      ...done.warnings,
       ...done.evictions.flatMap(evictionWarnings),
       ...cancellations(...done.removed_admins).map((message) => ({ message })),
     ];
@@ -257,11 +261,6 @@ async function remove(client, world, mesh, person, changed) {
   };
   open(`Remove ${name}?`, fields, "Remove", send, true);
 }
-
-const remainingRule = ({ line, text, advice }, person) => ({
-  message: `the line \`${text}\` stays, and would apply to a later ${person.name}`,
-  hint: `in the tab Rules, at line ${line}, ${advice}`,
-});
 
 function hasMachineIn(world, mesh, person) {
   const rows = [...world.nodes.values()].flatMap((node) => node.rows.get(mesh.id) ?? []);

@@ -7,6 +7,7 @@ import { collator, h, splitWords } from "./words.js";
 
 const NON_GUESTS = "non-guests";
 const KEYWORDS = ["all", NON_GUESTS, "internet"];
+export const EVERYTHING = "All machines and subnets";
 const CUSTOM = "custom";
 const PORTS = [
   ["ssh", "SSH (22)"],
@@ -62,7 +63,7 @@ export function portsField(apiField) {
     if (typed.required && !ports.length) throw fieldError(apiField, "enter at least one port");
     return ports;
   };
-  return { fields: [field("Ports", service), custom], values };
+  return { fields: [field("Ports", service), custom], input: typed, values };
 }
 
 // The machines of a mesh, each with the `word` by which rules name it. That is its id or its address if its name would
@@ -88,13 +89,15 @@ export function choices(world, mesh, groups, people) {
   const machines = machinesIn(world, mesh, groups);
   const sorted = (options) => options.sort((one, other) => collator.compare(one[1], other[1]));
   const listed = (names) => sorted([...new Set(names)].map((name) => [readable(name), readable(name)]));
-  const general = [["all", "All machines and subnets"]];
+  const general = [["all", EVERYTHING]];
   // A group of that name takes precedence.
   if (!groups.includes(NON_GUESTS)) general.push([NON_GUESTS, "All except guests"]);
+  // An invited person has tags before she has a machine.
+  const tags = [...machines.map(({ row }) => row), ...people].flatMap((one) => one.tags);
   const shared = [
     ["Groups", listed(groups)],
     ["People", people.map((one) => [userWord(one), readable(`user:${one.title}`)])],
-    ["Tags", listed(machines.flatMap(({ row }) => row.tags.map((tag) => `tag:${tag}`)))],
+    ["Tags", listed(tags.map((tag) => `tag:${tag}`))],
     ["Machines", sorted(machines.map(({ word, title }) => [word, title]))],
     ["Subnets", listed(machines.flatMap(({ row }) => row.shares))],
   ];

@@ -72,8 +72,8 @@ class Rules {
     this.members = h("section", { class: "enforcing", "aria-label": "Who enforces the rules" });
     this.trial = forAdmins(trialField(false));
     this.rollBack = this.trial.querySelector("input");
-    this.undoing = press("undo", "Undo", "for-admins");
-    this.removal = press("remove", "Remove all rules", "danger for-admins");
+    this.undoing = press("Undo", () => this.undo(), "for-admins");
+    this.removal = press("Remove all rules", () => this.remove(), "danger for-admins");
     this.adding = ruleForm(world, mesh, (rule) => this.add(rule));
     this.editor.field.addEventListener("change", () => this.#findGroups());
     this.main = card("Access rules (ACL)");
@@ -91,9 +91,8 @@ class Rules {
     this.present = present;
     this.editor.value = this.draft ?? textOf(present);
     const fields = [this.state, this.editor.element, this.other, this.result, this.trial];
-    const act = ({ press: name = "apply", text }) => this[name](text);
-    const beside = [this.removal, this.undoing, press("check", "Check")];
-    this.main.append(form(fields, "Apply", act, { kind: "main for-admins", beside }));
+    const beside = [this.removal, this.undoing, press("Check", () => this.check(this.editor.value))];
+    this.main.append(form(fields, "Apply", () => this.apply(this.editor.value), { kind: "main for-admins", beside }));
     this.enforcement = card("Enforcement", this.members);
     const about = hint("The rule is added to the YAML. It takes effect when you press Apply.");
     this.side.append(forAdmins(card("Add a rule", about, this.adding.element)), this.enforcement);
@@ -133,7 +132,7 @@ class Rules {
   // The actions of the buttons.
 
   async check(text) {
-    const found = await this.client.request("POST", `${this.path}/check`, { text });
+    const found = await this.client.request("POST", `${this.path}/diff`, { text });
     const lines = found.mistakes.map((mistake) => mistake.line);
     this.editor.mark(lines);
     this.previewed = lines.length ? null : text;
@@ -207,12 +206,15 @@ class Rules {
     }
   }
 
-  async keep() {
-    await this.#change("POST", `${this.path}/confirm`);
-  }
-
-  async endTrial() {
-    await this.#change("POST", `${this.path}/undo`);
+  // Gives a name in the rules that are in force to whoever has it now. The editor's text plays no part.
+  async rebind(name) {
+    const body = { text: this.present.text, rebind: [name] };
+    const found = await this.client.request("POST", `${this.path}/diff`, body);
+    if (found.mistakes.length) return open("Correct the rules first", [preview(mistakes(found, close))], null);
+    const warning = found.lockout ? [this.#warning(found.lockout, false)] : [];
+    this.#ask(`Give ${name} to whoever has that name now?`, "Rebind", found, [warning, changes(found, close)], ({ trial }) =>
+      this.#change("PUT", this.path, { ...body, strict: true, confirm_within: trial ? TRIAL : null }, found.lockout),
+    );
   }
 
   // Returns to the rules that were in force before the current ones.
@@ -347,7 +349,8 @@ class Rules {
 
   #show() {
     const { present, editor } = this;
-    const ends = present.trial_until ? [press("endTrial", "Roll back"), press("keep", "Keep", "main")].map(forAdmins) : [];
+    const end = (label, how, kind) => forAdmins(press(label, () => this.#change("POST", `${this.path}/${how}`), kind));
+    const ends = present.trial_until ? [end("Roll back", "undo"), end("Keep", "confirm", "main")] : [];
     update(this.state, currentRules(present), ...ends);
     this.other.hidden = this.draft === null || isSame(editor.value, textOf(present));
     update(this.other, ...difference(present, textOf(present), () => this.#startAgain()));
@@ -355,7 +358,7 @@ class Rules {
     this.undoing.hidden = !present.version || Boolean(present.trial_until);
     this.removal.hidden = present.text === null;
     this.enforcement.hidden = present.text === null;
-    update(this.members, ...enforcing(present));
+    update(this.members, ...enforcing(present, (name) => this.rebind(name)));
   }
 
   #startAgain() {
@@ -382,4 +385,5 @@ function trialField(checked) {
   return h("label", { class: "check" }, box, `Roll back after ${TRIAL} s, unless I press Keep`);
 }
 
-const press = (name, label, kind) => h("button", { name: "press", value: name, class: kind }, label);
+// Only Apply submits the form, because Enter presses the first button that does.
+const press = (label, act, kind) => requestButton(label, act, () => {}, kind);

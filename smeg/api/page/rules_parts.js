@@ -1,5 +1,6 @@
 // The parts of the tab "Rules": what is wrong with them, what they change for whom, and who enforces them.
 
+import { requestButton } from "./dialog.js";
 import { readable } from "./names.js";
 import { capitalized, clock, collator, commands, count, dateAndTime, h } from "./words.js";
 
@@ -54,11 +55,19 @@ export const mistakes = ({ mistakes: rows }, choose) => [
   remarks(rows, "mistakes", choose),
 ];
 
-function changeRow({ gained, from, to, services }) {
+function changeRow({ gained, from, to, services, from_names: sources, to_names: destinations }) {
   const verb = gained ? " will gain " : " will lose ";
   const sentence = [h("b", {}, readable(from)), verb, `${services} on `, h("b", {}, readable(to))];
-  return h("li", { class: gained ? "gained" : "lost" }, h("span", {}, sentence));
+  const lists = [wholeList("sources", sources), wholeList("destinations", destinations)];
+  return h("li", { class: gained ? "gained" : "lost" }, h("span", {}, sentence, lists));
 }
+
+const wholeList = (kind, all = []) =>
+  all.length > 0 && h("details", {}, h("summary", {}, `Show all ${count(all.length)} ${kind}`), all.join(", "));
+
+// What `rules diff` says about the real connections.
+const breakage = ({ remarks: rows = [] }) =>
+  rows.map(({ label, text }) => h("p", { class: label.endsWith("break") ? "wrong" : "hint" }, `${label}: ${text}`));
 
 const changeList = (rows, kind) => [
   rows.length ? h("ul", {}, rows.slice(0, SHOWN).map(changeRow)) : null,
@@ -79,6 +88,7 @@ export function changes(found, choose) {
     rows.length ? null : h("p", {}, "The rules are valid. Nobody gains or loses access."),
     ...changeList(losses, "losses"),
     ...changeList(gains, "gains"),
+    ...breakage(found),
     warnings.length ? remarks(warnings, "warnings", choose) : null,
     unable.length ? h("div", {}, "These machines cannot enforce the rules: ", names(unable)) : null,
   ].filter(Boolean);
@@ -134,7 +144,8 @@ const STATES = [
   ["cannot", "unreachable", "unable to enforce"],
 ];
 
-export function enforcing({ text, members, unproven = [], stale = [], lost_by: lost }) {
+// `rebind` gives a name in the rules to whoever has it now.
+export function enforcing({ text, members, unproven = [], stale = [], lost_by: lost }, rebind) {
   if (text === null) return [];
   const found = STATES.map(([state, colour, words]) => [members.filter((row) => row.state === state), colour, words]);
   const parts = found.filter(([rows]) => rows.length);
@@ -158,6 +169,9 @@ export function enforcing({ text, members, unproven = [], stale = [], lost_by: l
       ]),
     ),
     ...notes.filter(Boolean).map((note) => h("p", { class: "hint" }, note)),
+    ...stale
+      .filter((one) => one.can_rebind)
+      .map(({ subject }) => requestButton(`Rebind ${subject}…`, () => rebind(subject), () => {}, "for-admins")),
   ];
 }
 

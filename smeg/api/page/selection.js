@@ -133,6 +133,11 @@ async function forEach(lines, form, verb, finish, act) {
       if (answer.changed) changes++;
       done.push(line);
     } catch (error) {
+      const isAboutForm = Object.keys(error.fields ?? {}).some((name) => form.elements[name]);
+      if (isAboutForm && !done.length) {
+        progress.remove();
+        throw error;
+      }
       failures.push(h("li", {}, h("b", {}, nameOf(line, lines)), ": ", commands(errorText(error))));
     }
     await sleep(PAUSE);

@@ -1,7 +1,5 @@
 """Implements `smeg-cli connections`, and prints the connections that `rules diff` expects to break."""
 
-from collections import defaultdict
-
 import click
 
 from smeg.cli.mesh_of_machine import mesh_of_machine
@@ -9,9 +7,9 @@ from smeg.cli.output import Cell, ago, coloured, sanitise, show_rows
 from smeg.cli.parameters import NODE, NODE_OR_DEVICE
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.client.connections import Breakage, Connections, connections_of
+from smeg.client.connections import Breakage, Connections, breakage_remarks, connections_of, missing_rows_warning
 from smeg.commands.connections import ConnectionRow
-from smeg.util.notation import first_few, short_duration
+from smeg.util.notation import short_duration
 
 _COLUMNS: dict[str, Cell[ConnectionRow]] = {
     "FROM": "from", "TO": "to", "PORT": "port", "RESULT": "result", "LAST": lambda row: ago(row["age"]),
@@ -42,25 +40,13 @@ def _show(result: Connections) -> None:
     else:
         report("note", "no such connection was seen")
     report("note", f"this covers {short_duration(result['covers'])}")
-    _warn_of_missing_rows(result["incomplete"])
+    if result["incomplete"]:
+        report("warning", missing_rows_warning(result["incomplete"]))
 
 
 def show_breakage(result: Breakage) -> None:
-    for label, rows in (("would break", result["would_break"]), ("may break", result["may_break"])):
-        for row in rows:
-            connection = f"{row['from']} to {row['to']} {row['port']}".rstrip()
-            click.echo(coloured(sanitise(f"{label}: {connection}, last used {ago(row['age'])}"), "red"))
-
-    names_by_reason: defaultdict[str, list[str]] = defaultdict(list)
-    for member in result["not_checked"]:
-        names_by_reason[member["reason"]].append(member["name"])
-    for reason, names in names_by_reason.items():
-        report("not checked", f"{first_few(names)} ({reason})")
-    if result["covers"] is not None:
-        report("note", f"the check of real connections covers {short_duration(result['covers'])}")
-    _warn_of_missing_rows(result["incomplete"])
-
-
-def _warn_of_missing_rows(sources: list[str]) -> None:
-    if sources:
-        report("warning", f"rows are missing for {first_few(sources)}, because of too many different connections")
+    for remark in breakage_remarks(result):
+        if remark["label"] in ("would break", "may break"):
+            click.echo(coloured(sanitise(f"{remark['label']}: {remark['text']}"), "red"))
+        else:
+            report(remark["label"], remark["text"])

@@ -21,7 +21,7 @@ from smeg.client.people import grant_reach, revoke_reach
 from smeg.client.removal_impact import removal_warnings
 from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
 from smeg.commands.members import RoleName
-from smeg.commands.owners import ChangedReach, ReachChange
+from smeg.commands.owners import ChangedReach, ReachChange, RevokeReachRequest
 from smeg.model.devices.device_list import NEVER
 from smeg.model.settings.owners import is_reserved, ordinary_tags, owner_of
 
@@ -113,7 +113,8 @@ def revoke(
     """
     if reach:
         change = _reach_change(mesh, owner, reach, node or prefixes or exit_ or tags)
-        settings.show(revoke_reach(settings.ask, change), _show_reach)
+        revocation = RevokeReachRequest(mesh=mesh, owner=change["owner"], reach=change["reach"])
+        settings.show(revoke_reach(settings.ask, revocation), _show_reach)
         return
     if not (prefixes or exit_ or tags or owner):
         raise click.UsageError("say what to revoke: --prefix, --exit, --tag or --owner")
