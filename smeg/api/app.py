@@ -16,6 +16,7 @@ from smeg.api import (
     exits,
     graph,
     guests,
+    history,
     invitations,
     members,
     meshes,
@@ -40,7 +41,7 @@ from smeg.commands.values import ProblemRow
 WEB_UI_FOLDER = Path(__file__).parent / "page"
 _ROUTE_MODULES = (
     diagnostics, meshes, members, invitations, admins, profile, devices, graph, exits, shares, rules, events, web,
-    people, guests, bridges, setup,
+    people, guests, bridges, setup, history,
 )  # fmt: skip
 _ERROR_STATUSES = {
     400: "An argument is invalid.",

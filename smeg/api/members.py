@@ -11,6 +11,7 @@ from smeg.client import inventories
 from smeg.client.member_query import MAX_EXPRESSION_CHARACTERS
 from smeg.client.member_reports import MemberReport, MemberReports, find_member
 from smeg.client.owners import EvictedOwner, access_to_end, end_access
+from smeg.client.users import Usage, users_of
 from smeg.commands.declaration import Http
 from smeg.commands.members import MEMBERS
 from smeg.commands.values import Constraints, InMesh, NodeRef
@@ -70,6 +71,35 @@ def member_report(daemon: Daemon, arguments: MemberReportRequest) -> MemberRepor
     mesh, member = find_member(daemon.ask, arguments["mesh"], arguments["node"])
     path_to = find_member(daemon.ask, mesh["id"], arguments["path_to"])[1] if "path_to" in arguments else None
     return MemberReports(daemon.ask, mesh["id"]).of(member, path_to)
+
+
+class UsersRequest(InMesh):
+    node: NodeRef
+    exit: NotRequired[bool]
+    """Ask who uses the member as an exit node."""
+    prefixes: NotRequired[Annotated[list[str], Constraints(high=64)]]
+    """Ask who uses its subnets within these networks. `::/0` stands for all."""
+    subnet: NotRequired[Annotated[str, Constraints(high=64, example="192.168.1.0/24")]]
+    """Ask who uses exactly this subnet."""
+
+
+class Users(TypedDict):
+    usages: list[Usage]
+    """One for each of these that the member offers now."""
+
+
+@operation(router, Http("GET /meshes/{mesh}/members/{node}/users"))
+def member_users(daemon: Daemon, arguments: UsersRequest) -> Users:
+    """Who uses an exit node or a subnet, and would lose it. Without an admin key on this node, much is unknown."""
+    usages = users_of(
+        daemon.ask,
+        arguments["mesh"],
+        arguments["node"],
+        exit_=arguments.get("exit", False),
+        prefixes=arguments.get("prefixes", ()),
+        subnet=arguments.get("subnet", ""),
+    )
+    return {"usages": usages}
 
 
 class EvictOwnerRequest(InMesh):

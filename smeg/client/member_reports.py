@@ -32,6 +32,10 @@ REASONS = {
     "no-tunnels": "{source} or {to} has given up the tunnel, because it cannot enforce access rules",
     "": "",
 }
+_AFTER_FAILED_ATTEMPT = {
+    "own-is-client": "{source} is a client, and an attempt at a direct tunnel failed",
+    "member-is-client": "{to} is a client, and an attempt at a direct tunnel failed",
+}
 _UNKNOWN = "something that this version of smegmesh does not know"
 
 
@@ -129,11 +133,12 @@ class MemberReports:
         }
 
     def _worded_path(self, source: str, to: MemberRow, path: ReportedPath) -> MemberPath:
+        reasons = REASONS | _AFTER_FAILED_ATTEMPT if path.get("attempt_failed") else REASONS
         return {
             "to": {"node": to["node"], "name": to["name"]},
             "path": path["path"],
             "relay": self._name_of(path["relay"]) if path["relay"] else "",
-            "reason": REASONS.get(path["reason"], _UNKNOWN).format(source=source, to=to["name"]),
+            "reason": reasons.get(path["reason"], _UNKNOWN).format(source=source, to=to["name"]),
             "round_trip_ms": path["round_trip_ms"],
             "loss": path["loss"],
         }

@@ -224,10 +224,9 @@ class HistoryRow(HistorySubject):
     detail: str
 
 
-class History(TypedDict):
+class HistoryProof(TypedDict):
     mesh: str
     """The id of the mesh."""
-    entries: list[HistoryRow]
     missing: int
     """The number of entries that an admin has listed, but this node lacks."""
     listed: int
@@ -236,9 +235,13 @@ class History(TypedDict):
     """The signed documents in base64; empty unless they were asked for."""
 
 
+class History(HistoryProof):
+    entries: list[HistoryRow]
+
+
 HISTORY = Command(
     "history", HistoryRequest, History,
     "The audit log: the admissions, changes, evictions, new admins and settings of a mesh, each with its time and "
     "its signer.",
-    actor="membership", http=Http("GET /meshes/{mesh}/history"),
+    actor="membership",
 )  # fmt: skip

@@ -16,6 +16,8 @@ class ReportedPath(TypedDict):
     path: PathKind
     reason: str
     """A code for why the path is not direct, or empty."""
+    attempt_failed: NotRequired[bool]
+    """Whether an attempt at a direct tunnel has failed. 2.0.0 does not say."""
     relay: str
     """The id of the relay, or empty."""
     round_trip_ms: float | None

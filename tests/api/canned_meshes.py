@@ -97,7 +97,7 @@ class Meshes:
         daemon.answers["parting"] = {"losses": []}
         daemon.answers["routes"] = lambda said: {"routes": self.routes, "offers": []}
         daemon.answers["events"] = lambda said: self._since(said.get("since"), int(said.get("last") or 0))
-        daemon.answers["why"] = lambda said: self._why(str(said["destination"]))
+        daemon.answers["why"] = lambda said: self._allowed(said) if "port" in said else self._why(said["destination"])
 
     def _briefs(self) -> list[Row]:
         return [
@@ -126,6 +126,15 @@ class Meshes:
         first = since if isinstance(since, int) else len(self.events) + 1 - last
         rows = [event for event in self.events if event["number"] >= first]
         return {"run": "1-1", "next": len(self.events) + 1, "missed": 0, "events": rows}
+
+    def _allowed(self, said: Row) -> Row:
+        rows = {row["address"]: row for rows in self.members.values() for row in rows}
+        source, to = rows[said["source"]], rows[said["destination"]]
+        return {
+            "from": source["name"], "to": to["name"], "mesh": "home", "version": 0, "allowed": True, "reason": "",
+            "services": "everything", "notes": [], "machines": [], "source_node": source["node"],
+            "via": [{"node": to["node"], "name": to["name"]}],
+        }  # fmt: skip
 
     def _why(self, address: str) -> Row:
         row = next(row for rows in self.members.values() for row in rows if row["address"] == address)

@@ -93,7 +93,7 @@ def test_twenty_nodes_are_shown_with_their_states_and_events(
         page.locator("#path").get_by_text("paris-1 → porto-1 → laptop-ada").wait_for()
         page.locator("#search").fill("phone-ada")
         choose(page, "phone-ada", "Shift")
-        page.locator("#path").get_by_text("only an admin can ask laptop-ada").wait_for()
+        page.locator("#path").get_by_text("the path was not checked").wait_for()
         open_tab(page, "History")
         page.locator("#events").get_by_role("button", name="cairo-1").click()
         page.locator("#detail").get_by_role("heading", name="Events").wait_for()
@@ -355,7 +355,7 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         choose(page, "cy")
         open_tab(page, "History")
         page.locator("#events").get_by_text("cy joined paris").wait_for()
-        page.get_by_text("ada added cy to the mesh").wait_for()
+        page.get_by_text("ada added cy").wait_for()
         open_tab(page, "Machines")
 
         page.get_by_role("button", name="Add a phone").click()

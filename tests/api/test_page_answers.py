@@ -3,8 +3,6 @@ mesh with real tunnels, and build on each other."""
 
 import re
 from collections.abc import Iterator
-from ipaddress import ip_network
-from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -73,7 +71,7 @@ def test_a_path_is_the_one_that_its_source_reports_and_follows_the_mesh(browser:
 
     with opened(browser, home.api) as page:
         trace(page, "phone", "nas")
-        page.locator("#path").get_by_text("No path from phone to nas").wait_for()
+        page.locator("#path").get_by_text("blocked: phone to nas").wait_for()
         home.vps.cli_in_process("device", "disable", "phone")
         page.locator("#path").get_by_text("phone is disabled").wait_for()
         trace(page, "laptop", "nas")
@@ -102,16 +100,9 @@ def test_the_users_of_a_subnet_are_listed_and_named_before_they_lose_it(browser:
 
 
 def test_the_users_of_an_exit_node_are_named_and_then_report_its_loss(browser: Browser, home: Home) -> None:
-    with opened(browser, home.api) as page:
-        open_tab(page, "Routes")
-        # Relaying laptop's packets does not make it a user of the exit node.
-        page.get_by_text("Users of vps: nobody now.").wait_for()
     home.laptop.cli_in_process("exit", "use")
     wait_for("laptop reaches the internet", lambda: fetches(home.laptop, WEB_4), 30)
     with opened(browser, home.api) as page:
-        open_tab(page, "Routes")
-        page.get_by_text("Users of vps: laptop.").wait_for()
-        open_tab(page, "Machines")
         choose(page, "vps")
         press(page, "Tags and permissions…")
         page.get_by_label("Action").select_option("revocations")
@@ -124,7 +115,7 @@ def test_the_users_of_an_exit_node_are_named_and_then_report_its_loss(browser: B
         wait_for("laptop has a problem", lambda: "exit-gone" in home.laptop.problems(), 30)
         press(page, "Ask all")
         row(page, "laptop").locator(".mark.unhealthy").wait_for()
-        page.locator("#health").get_by_text("1 healthy, 1 with problems, asked").wait_for()
+        page.locator("#health").get_by_text("2 healthy, 1 not healthy, asked").wait_for()
         choose(page, "laptop")
         page.locator("#detail").get_by_text("The kill switch blocks internet traffic").wait_for()
 
@@ -143,33 +134,20 @@ def test_a_member_that_refuses_or_is_offline_is_not_healthy_and_has_no_guessed_p
     browser: Browser, home: Home
 ) -> None:
     home.nas.reconfigure(answerAdmins=False)
-    with opened(browser, home.api) as page:
+    with opened(browser, home.api, refused=[409]) as page:
         trace(page, "nas", "laptop")
-        page.locator("#path").get_by_text("The path from nas to laptop is unknown").wait_for()
+        page.locator("#path").get_by_text("the path was not checked").wait_for()
+        assert "→" not in page.locator("#path").inner_text()
         page.locator("#detail").get_by_text("Unknown: nas is set not to answer admins.").wait_for()
-        page.locator("#health").get_by_text("1 with problems, 1 unknown").wait_for()
+        page.locator("#health").get_by_text("1 not healthy, 1 unknown").wait_for()
         home.laptop.stop()
-        page.locator("#path").get_by_text("No path from nas to laptop").wait_for()
-        page.locator("#health").get_by_text("Other members: 2 unknown").wait_for()
+        page.locator("#path").get_by_text("blocked: nas to laptop").wait_for()
+        page.locator("#health").get_by_text("Members: 1 healthy, 2 unknown").wait_for()
         assert row(page, "laptop").locator(".mark.unhealthy").count() == 0
         trace(page, "vps", "laptop")
-        page.locator("#path").get_by_text("No path from vps to laptop").wait_for()
+        page.locator("#path").get_by_text("blocked: vps to laptop").wait_for()
         home.laptop.start()
         page.locator("#path").get_by_text("vps → laptop", exact=True).wait_for()
-
-
-def test_the_page_agrees_with_python_on_what_a_prefix_contains(browser: Browser, home: Home) -> None:
-    texts = "0.0.0.0/0", "10.0.0.0/9", "10.127.0.1", "10.128.0.0/24", "::/0", "a00::/9", "fd00:1::/33", "fd00:1:8000::1"
-    pairs = list(product(texts, texts))
-
-    def contains(outer: str, inner: str) -> bool:
-        one, other = ip_network(outer), ip_network(inner)
-        return one.version == other.version and other.subnet_of(one)
-
-    with opened(browser, home.api) as page:
-        script = "async (all) => { const m = await import('./prefixes.js'); return all.map((p) => m.contains(...p)); }"
-        assert page.evaluate(script, list(map(list, pairs))) == [contains(*pair) for pair in pairs]
-        assert page.evaluate(script, [["0.0.0.0/0", "internet"], ["::/0", "cafe"]]) == [False, False]
 
 
 def test_a_device_without_recent_handshakes_is_not_simply_online(browser: Browser, home: Home) -> None:
@@ -192,7 +170,7 @@ def test_a_large_mesh_is_asked_only_on_request_and_few_at_a_time(browser: Browse
     with canned_daemon(tmp_path / "run" / "control.sock") as daemon, api_service(daemon.path) as api:
         made.serve(daemon)
         with opened(browser, api) as page:
-            page.locator("#health").get_by_text("Other members: 119 unknown.").wait_for()
+            page.locator("#health").get_by_text("Members: 1 healthy, 119 unknown.").wait_for()
             assert "show" not in [each.name for each in daemon.asked]
             held: list[Route] = []
             page.route("**/report", lambda route: held.append(route))

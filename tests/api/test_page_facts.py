@@ -98,7 +98,7 @@ def test_exits_addresses_shares_and_phones_are_shown_and_found(browser: Browser,
         finds(page, "tabl", "tablet")
         choose(page, "tablet")
         page.get_by_role("button", name="Trace path").click()
-        page.locator("#path").get_by_text("No path from ada to tablet").wait_for()
+        page.locator("#path").get_by_text("blocked: ada to tablet").wait_for()
         press(page, "Evict…")
         press(page, "Evict")
         wait_for_message(page, "tablet was evicted")

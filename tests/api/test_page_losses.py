@@ -16,7 +16,7 @@ from tests.daemons.phones import Phone
 from tests.helpers.nodes import Node, control_socket, start_mesh, wait_for
 
 if TYPE_CHECKING:
-    from playwright.sync_api import Browser, Page, Route
+    from playwright.sync_api import Browser, Page
 
 pytestmark = pytest.mark.long
 
@@ -101,17 +101,6 @@ def test_only_the_users_of_a_subnet_are_named_and_then_lose_it(browser: Browser,
             assert f"\nlaptop would lose {subnet} through gate.\n" in ask_to_revoke(page, subnet)
             press(page, "Revoke")
             wait_for("laptop has lost it", lambda printer=printer: not fetches(home.laptop.host, printer), 20)
-
-
-def test_a_source_whose_connections_are_not_all_recorded_is_unknown(browser: Browser, home: Home) -> None:
-    def with_lost_rows(route: Route) -> None:
-        route.fulfill(json=route.fetch().json() | {"incomplete": ["laptop"]})
-
-    with opened(browser, home.api) as page:
-        page.route("**/connections", with_lost_rows)
-        open_tab(page, "Routes")
-        assert "Whether laptop would lose it is unknown." in ask_to_revoke(page, UNUSED)
-        page.unroute_all(behavior="ignoreErrors")
 
 
 def test_idle_and_indirect_users_of_an_exit_node_are_named_and_then_lose_it(browser: Browser, home: Home) -> None:

@@ -3,6 +3,7 @@
 import shlex
 import time
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 import pytest
@@ -130,7 +131,7 @@ def test_the_history_has_sentences_with_names_and_no_keys(browser: Browser, cann
     made.serve(daemon)
     changes = [
         ("device-evicted", "xn--bro-hoa", node_id("büro"), "<i>lost</i>"),
-        ("tags-changed", "invitation for ada", "a" * 13, "tags: server"),
+        ("tags-changed", "invitation for ada", "a" * 13, "ends 2031-01-02 12:00 UTC"),
         ("admitted", "nas", node_id("nas"), ""),
     ]
     entries = [
@@ -138,6 +139,8 @@ def test_the_history_has_sentences_with_names_and_no_keys(browser: Browser, cann
             "at": 0,
             "what": what,
             "subject": name,
+            "name": name,
+            "detail": detail,
             "id": about,
             "by": "gate",
             "signer": node_id("gate"),
@@ -146,12 +149,14 @@ def test_the_history_has_sentences_with_names_and_no_keys(browser: Browser, cann
         for what, name, about, detail in reversed(changes)
     ]
     daemon.answers["history"] = {"entries": entries, "missing": 0}
+    ends = datetime(2031, 1, 2, 12, tzinfo=UTC).astimezone()
     with opened(browser, api) as page:
         open_tab(page, "History")
-        page.get_by_text("gate added nas to the mesh").wait_for()
+        page.get_by_text("gate added nas").wait_for()
         assert page.locator("#panel .timeline :is(p, small)").all_inner_texts() == [
-            *("gate evicted the device büro", "<i>lost</i>", "gate created the invitation for ada", "tags: server"),
-            *("gate added nas to the mesh", "7 more members", "nas became the leader", "old-1 went offline"),
+            "gate evicted the device büro: <i>lost</i>",
+            f"gate set the tags of invitation for ada: ends {ends:%-d %b %Y, %H:%M}",
+            *("gate added nas", "7 more members", "nas became the leader", "old-1 went offline"),
         ]
 
 

@@ -124,5 +124,14 @@ def test_the_path_that_a_member_reports_decides_the_verdict(destination, kind, v
     assert (result["access"]["verdict"], result["path"], result["to"]["name"]) == (verdict, kind, "nas")
 
 
+@pytest.mark.parametrize("reason", ["own-is-client", "member-is-client"])
+@pytest.mark.parametrize("has_failed", [False, True])
+def test_a_failed_attempt_at_hole_punching_is_not_blamed_on_missing_traffic(reason, has_failed):
+    path = {"path": "relay", "reason": reason, "relay": "", "round_trip_ms": None, "loss": None}
+    desk = Desk(nas=HEALTHY, pc=HEALTHY | {"path": path | {"attempt_failed": has_failed}})
+    (remark,) = check_on_member(desk.ask, None, "pc", "nas", None)["access"]["explanations"][0]["remarks"]
+    assert remark.endswith("a direct tunnel failed" if has_failed else "only while there is traffic")
+
+
 def test_every_reason_for_a_path_has_words():
     assert {each.value for each in Reason} <= REASONS.keys()

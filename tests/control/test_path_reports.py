@@ -9,6 +9,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from actors.control.reports.status.problems import UNREACHABLE_AFTER
 from smeg import messages as m
+from smeg.documents.addresses import node_id
 from smeg.documents.endpoints import Endpoint
 from smeg.model.process_usage import ProcessUsage
 from smeg.model.tunnels.interface import Quality
@@ -210,6 +211,7 @@ def test_a_client_is_healthy_while_its_relay_reaches_a_peer_for_it() -> None:
     (row,) = [row for row in fed.dashboard.members("home", None, WALL, NOW)["members"] if row["name"] == other.label]
     assert (row["state"], row["path"]) == ("alive", "relay")
     assert fed.why(other.label)["reason"] == "this node is a client, and an attempt at a direct tunnel failed"
+    assert fed.dashboard.report("home", node_id(other.key), NOW)["path"]["attempt_failed"]
     assert fed.dashboard.status(None, NOW)["problems"] == []
 
 

@@ -68,3 +68,20 @@ def test_a_restart_just_after_a_failure_is_not_taken_for_its_time(restarted: int
     observer.start()
     world.run(120)
     assert presence(observer, laptop) == ("offline", seen_before)
+
+
+@pytest.mark.parametrize("is_host_up", [False, True])
+def test_a_restart_makes_no_second_outage_of_an_old_one(is_host_up: bool) -> None:
+    world = formed_mesh(3)
+    observer, _, laptop = world.hosts
+    world.run(20)
+    laptop.kill() if is_host_up else laptop.crash()
+    assert world.run(900, lambda: presence(observer, laptop)[0] == "offline")
+    world.run(20)
+    seen = presence(observer, laptop)
+    observer.crash()
+    observer.start()
+    world.run(300)
+    assert presence(observer, laptop) == seen
+    events = observer.dashboard.events("demo", "", None, 100)["events"]
+    assert not [each for each in events if each["kind"] in ("pruned", "daemon-down") and each["name"] == laptop.name]

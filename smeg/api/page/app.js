@@ -188,13 +188,15 @@ function showSidePanel() {
   document.querySelector("aside").hidden = Boolean(tab.panel) || !(isChosen || hasOverview);
   byId("close-detail").hidden = !isChosen;
   const context = { client, world, changed, refresh, toast, showPath };
-  if (isChosen) showDetail(byId("detail"), world, view.chosen, { actions: (node) => actions(node, context) });
+  const controls = { actions: (node) => actions(node, context), choosePathFrom };
+  if (isChosen) showDetail(byId("detail"), world, view.chosen, controls);
   else if (hasOverview) showOverview(byId("detail"), world, view.mesh, { choose });
 }
 
 // Actions of the user.
 
 function choose(id, second = false) {
+  if (id && view.path.length === 1) return showPath(view.path[0], id);
   if (second && id && view.chosen && id !== view.chosen) {
     showPath(view.chosen, id);
     return;
@@ -204,6 +206,12 @@ function choose(id, second = false) {
   clearPath();
   table.choose(view.chosen);
   showSidePanel();
+}
+
+// The next chosen machine is the other end.
+function choosePathFrom(id) {
+  view.path = [id];
+  followPath();
 }
 
 function clearPath() {
@@ -219,7 +227,7 @@ function showPath(from, to) {
 
 function followPath() {
   const [from, to] = view.path.map((id) => world.nodes.get(id));
-  const isOpen = Boolean(from && to) && !currentTab().panel;
+  const isOpen = Boolean(from && (to || view.path.length === 1)) && !currentTab().panel;
   byId("path").hidden = !isOpen;
   graph.highlightedPath = isOpen ? path.show(from, to) : [];
   graph.draw();
@@ -227,6 +235,7 @@ function followPath() {
 
 function changed(text) {
   toast(text);
+  world.ownChanges++;
   refresh();
 }
 

@@ -5,13 +5,14 @@ import { badges } from "./columns.js";
 import { connectionParts } from "./connections.js";
 import { healthParts } from "./health.js";
 import { readable } from "./names.js";
+import { button } from "./panel.js";
 import { dot, meaningOf } from "./signs.js";
 import { eventEntries } from "./timeline.js";
 import { ago, bytes, commands, dateAndTime, h, neverExpires, path, statusWords } from "./words.js";
 
 const HISTORY = 12; // the most events of one node that are shown
 
-export function showDetail(container, world, id, { actions }) {
+export function showDetail(container, world, id, { actions, choosePathFrom }) {
   const node = world.nodes.get(id);
   const focused = [...container.querySelectorAll("button")].indexOf(document.activeElement);
   if (container.dataset.node !== id) container.scrollTop = 0;
@@ -28,7 +29,7 @@ export function showDetail(container, world, id, { actions }) {
     node.state === "online" && !node.marks.has("phone") ? null : h("p", { class: "hint" }, meaningOf(node)),
     unreachedReason(node),
     node.first.description ? h("p", { class: "description" }, node.first.description) : null,
-    h("p", { class: "buttons" }, actions(node)),
+    h("p", { class: "buttons" }, actions(node), button("Path to…", () => choosePathFrom(node.id))),
     h("p", { class: "hint with-mouse" }, "Shift-click another machine to see the path between the two."),
   ];
   for (const row of node.rows.values()) parts.push(inMesh(world, row, elapsed));
@@ -66,7 +67,7 @@ function inMesh(world, row, elapsed) {
       ["Path", path(row)],
       ["Reason", isUnreached(row) ? null : row.reason],
       ["Tried", row.tried?.join("\n"), true],
-      ["Relay", isPhone ? null : row.via.map((one) => one.name).join(", ")],
+      [["direct", "tcp"].includes(row.path) ? "Fallback relay" : "Relay", isPhone ? null : row.via.map((one) => one.name).join(", ")],
       ["Standby relay", row.warm?.name],
       ["Endpoints", row.endpoints.join("\n"), true],
       ["Last handshake", hasTunnel(row) && handshake],

@@ -6,7 +6,6 @@ import { table } from "./lookups.js";
 import { allowAndShowCommand, machineField } from "./other_machine.js";
 import { card, empty, hint, liveList } from "./panel.js";
 import { exitPermissions, furtherPermissions, revokeButtonFor } from "./permissions.js";
-import { reportPath } from "./questions.js";
 import { exitUsersInWords, ownExitLosses } from "./users.js";
 import { clock, h, stateWord } from "./words.js";
 
@@ -17,19 +16,11 @@ export function exitCards(context) {
   const options = exitOptions(context);
   const list = liveList((data) => exitList(context, options, ...data));
   const offer = offerForm(context);
-  let lastUsed = null;
-  // This machine's last report says which exit nodes it uses, so a new choice outdates it.
-  const followOwnUse = ({ exits }) => {
-    const used = exits.flatMap((exit) => (exit.used ? exit.node : [])).join();
-    if (used !== lastUsed) for (const row of context.world.ownRows) context.world.answers.forget(reportPath(row));
-    lastUsed = used;
-  };
   return {
     parts: [card("Exit nodes", hint(ABOUT), list.element), card("Add an exit node", offer.element)],
     async refresh() {
       offer.refresh();
       const present = await context.client.get("/exits");
-      followOwnUse(present);
       const users = present.exits.map((exit) => usersOf(context.world, exit));
       const ownExits = context.world.ownRows.filter((row) => row.exit);
       const ownUsers = ownExits.map((row) => exitUsersInWords(context.world, row));

@@ -4,38 +4,41 @@ import { button } from "./panel.js";
 import { MAX_ASKED_UNBIDDEN, obstacle, reportPath, silence, since } from "./questions.js";
 import { byId, commands, count, h } from "./words.js";
 
-const MAX_AGE = 300; // seconds after which a member of a small mesh is asked again
-const MAX_AGE_CHOSEN = 30; // the same for the member whose details are shown
+const AGE_PER_MEMBER = 3; // seconds; so the page sends as many questions an hour in a mesh of any size
+const MAX_AGE_CHOSEN = 10; // seconds after which the member whose details are shown is asked again
 
-const otherRows = (world) => world.members.flatMap((node) => [...node.rows.values()]).filter((row) => !row.self);
+const memberRows = (world) => world.members.flatMap((node) => [...node.rows.values()]);
 
 // Asks the members of small meshes, and gives each row its `problems`. A report does not outlast its member's absence.
 export function followHealth(world) {
   const isUnbidden = world.members.length <= MAX_ASKED_UNBIDDEN && !document.hidden;
-  for (const row of otherRows(world)) {
-    if (obstacle(world, row)) world.answers.forget(reportPath(row));
-    else if (isUnbidden) world.answers.recent(reportPath(row), MAX_AGE, { inBackground: true });
-    row.problems = world.answers.last(reportPath(row))?.value?.problems;
+  const maxAge = AGE_PER_MEMBER * world.members.length;
+  for (const row of memberRows(world)) {
+    if (row.self || obstacle(world, row)) world.answers.forget(reportPath(row));
+    else if (isUnbidden) world.answers.recent(reportPath(row), maxAge, { inBackground: true });
+    row.problems = row.self ? world.status.problems : world.answers.last(reportPath(row))?.value?.problems;
+    if (row.problems?.length) world.nodes.get(row.node).marks.add("unhealthy");
   }
 }
 
-// The line above the table. It counts a member of two meshes twice, as the table does.
+// The line above the table, which counts as `status --all` does. A member of two meshes counts twice, as in the table.
 export function showHealth(world, mesh) {
-  const rows = otherRows(world).filter((row) => !mesh || row.mesh === mesh);
-  const paths = rows.filter((row) => !obstacle(world, row)).map((row) => reportPath(row));
+  const rows = memberRows(world).filter((row) => !mesh || row.mesh === mesh);
+  const paths = rows.filter((row) => !row.self && !obstacle(world, row)).map(reportPath);
   const reports = paths.map((path) => world.answers.last(path)).filter((answer) => answer?.value?.problems);
-  const troubled = reports.filter(({ value }) => !value.healthy).length;
+  const known = rows.filter((row) => row.problems);
+  const troubled = known.filter((row) => row.problems.length).length;
   const tally = [
-    [reports.length - troubled, "healthy"],
-    [troubled, "with problems"],
-    [rows.length - reports.length, "unknown"],
+    [known.length - troubled, "healthy"],
+    [troubled, "not healthy"],
+    [rows.length - known.length, "unknown"],
   ];
   const words = tally.filter(([number]) => number).map(([number, what]) => `${count(number)} ${what}`);
   const when = reports.length ? `, asked ${since(Math.min(...reports.map(({ at }) => at)))}` : "";
   const [summary, ask] = byId("health").children;
   const isAsking = paths.some((path) => world.answers.isPending(path));
   byId("health").hidden = !paths.length;
-  summary.textContent = `Other members: ${words.join(", ")}${when}.`;
+  summary.textContent = `Members: ${words.join(", ")}${when}.`;
   ask.textContent = isAsking ? "Asking…" : "Ask all";
   ask.onclick = () => {
     for (const path of paths) world.answers.ask(path, { inBackground: true });

@@ -1,104 +1,75 @@
-// The path between two machines. The daemon traces a path from this machine. For any other, each member on the way is
-// asked for its next hop. What nobody answers is unknown, and never guessed.
-//
-// A finding is {ids, isComplete, isBroken, summary, at, steps, attempts}. `ids` are the nodes that packets are known to
-// pass, and `at` is the time of the oldest answer.
+// The verdict of `why` on two machines, in its own sentences, and the hops as far as the source has reported them.
 
 import { table } from "./lookups.js";
 import { liveList } from "./panel.js";
-import { obstacle, reportPath, silence } from "./questions.js";
-import { clock, commands, h, path, statusWords } from "./words.js";
+import { memberPath, obstacle } from "./questions.js";
+import { clock, commands, errorText, h } from "./words.js";
 
 const MAX_AGE = 10; // seconds after which an open path is asked for again
-const MAX_HOPS = 4;
-const UP = ["online", "unreachable", "daemon-down", "unknown"];
-const ASKING = "Asking…";
 
-// Makes the content of the panel. Its `show` gets two nodes, and returns the ids on their path if that is known.
+// Makes the content of the panel. Its `show` gets one or two nodes, and returns the ids on their path if that is known.
 export function pathPanel(world, onclose) {
   const description = liveList(describe);
   const time = h("small", { "aria-live": "off" });
   const close = h("button", { class: "icon", type: "button", "aria-label": "Close", onclick: onclose }, "×");
   const show = (from, to) => {
-    const { at, ...finding } = find(world, from, to);
-    description.show({ ...finding, title: titleOf(world, from.id, to.id, finding) });
+    const { at, ids = [], ...finding } = to ? find(world, from, to) : { title: `Choose where ${from.name} connects to` };
+    description.show({ ...finding, hops: ids.map((id) => world.nodes.get(id).name).join(" → ") });
     time.textContent = at ? `As of ${clock(at)}` : "";
-    return finding.isComplete ? finding.ids : [];
+    return ids;
   };
   return { parts: [description.element, time, close], show };
 }
 
-function titleOf(world, from, to, { ids = [], isComplete, isBroken }) {
-  const nameOf = (id) => world.nodes.get(id).name;
-  if (isBroken) return `No path from ${nameOf(from)} to ${nameOf(to)}`;
-  if (isComplete) return ids.map(nameOf).join(" → ");
-  if (ids.length > 1) return [...ids.map(nameOf), "unknown", nameOf(to)].join(" → ");
-  return `The path from ${nameOf(from)} to ${nameOf(to)} is unknown`;
-}
-
-function describe({ title, summary, steps = [], attempts = [] }) {
+function describe({ title, hops, notes = [], steps = [], attempts = [] }) {
   const items = steps.map((step) => h("li", {}, h("b", {}, step.to), h("small", {}, step.rule)));
+  const remarks = notes.filter(Boolean).map((note) => h("small", {}, commands(note)));
   return [
-    h("p", {}, h("b", {}, title), h("small", {}, commands(summary))),
+    h("p", { class: "verdict" }, h("b", {}, commands(title)), remarks),
+    hops && h("p", {}, hops),
     items.length && h("ol", {}, items),
     attempts.length && table(attempts, ["endpoint", "by", "result"]),
   ];
 }
 
 function find(world, from, to) {
-  const down = [from, to].find((node) => !UP.includes(node.state));
-  if (down) {
-    const status = down.state === "never-connected" ? "has never connected" : `is ${statusWords({ status: down.state })}`;
-    return { isBroken: true, summary: `${down.name} ${status}` };
-  }
-  if (from === world.self) return traced(world, from, to);
   const shared = [...from.rows.keys()].filter((mesh) => to.rows.has(mesh));
-  if (!shared.length) return { summary: "They are in different meshes" };
-  const mesh = shared.find((one) => world.ownRow(one)?.admin) ?? shared[0];
+  const mesh = shared.find((one) => world.isAdminOf(one)) ?? shared[0];
+  const [source, target] = [from, to].map((node) => node.rows.get(mesh) ?? node.first);
+  const ask = (path, query) => world.answers.recent(`${path}?${new URLSearchParams(query)}`, MAX_AGE);
+  const destination = target.address ?? target.name; // An expired member has no address.
+
+  const canAsk = !source.self && source.role !== "phone" && !obstacle(world, source);
+  const reported = canAsk ? ask(`${memberPath(source)}/allowed`, { destination }) : null;
+  // Until the source has answered, and if it does not, this machine's own verdict stands.
+  const answer = reported?.value ? reported : ask("/allowed", { source: source.address ?? source.name, destination });
+  if (!answer?.value) return { title: answer ? errorText(answer.error) : "Asking…" };
+  const [{ verdict, summary, remarks, remedy }] = (answer.value.access ?? answer.value).explanations;
+  const notes = [...remarks, remedy, reported?.error?.message, canAsk && !reported && `Asking ${source.name}…`];
+  const finding = { title: `${verdict}: ${summary}`, notes, at: answer.at };
+  if (verdict === "refused") return finding;
+
+  const trace = source.self ? ask("/why", { destination })?.value : null;
+  if (verdict === "blocked") return { ...finding, attempts: trace?.endpoints };
+  const between = trace ? tracedHops(trace) : reportedHops(world, source, target, answer.value);
+  const ids = between?.map((name) => onlyMemberNamed(world, name));
+  const isKnown = ids?.every(Boolean);
+  return { ...finding, steps: trace?.steps, ids: isKnown ? [...new Set([from.id, ...ids, to.id])] : [] };
+}
+
+// These two give the names of the members between the ends, or null if that is not known.
+
+const tracedHops = ({ reached, steps }) => (reached ? steps.slice(0, -1).map((step) => step.to) : null);
+
+function reportedHops(world, source, target, answer) {
   // A device has only the tunnel to its peer.
-  const memberOf = (node) => (node.marks.has("phone") ? world.nodes.get(node.first.peer) : node)?.rows.get(mesh);
-  const [first, last] = [memberOf(from), memberOf(to)];
-  if (!first || !last) return { summary: "The peer of the device is not known" };
-  const found = asked(world, first, last);
-  return { ...found, ids: [...new Set([from.id, ...found.ids, ...(found.isComplete ? [to.id] : [])])] };
+  const [first, last] = [source, target].map((row) => (row.role === "phone" ? row.via[0] : row));
+  if (first.node === last.node) return [first.name];
+  const path = answer.access ? answer : first.node === world.self?.id && answer.own_path;
+  return path?.path ? [first.name, path.relay, last.name].filter(Boolean) : null;
 }
 
-function traced(world, from, to) {
-  const answer = world.answers.recent(`/why?destination=${encodeURIComponent(to.first.address)}`, MAX_AGE);
-  if (!answer?.value) return { summary: answer?.error.message ?? ASKING };
-  const { reached, problem, steps, endpoints } = answer.value;
-  if (!reached) return { isBroken: true, summary: problem, at: answer.at, steps, attempts: endpoints };
-  const between = steps.slice(0, -1).flatMap((step) => world.members.find((node) => node.name === step.to)?.id ?? []);
-  const summary = "From the routes of this machine";
-  return { ids: [from.id, ...between, to.id], isComplete: true, summary, at: answer.at, steps };
-}
-
-// `first` and `last` are rows of members in one mesh.
-function asked(world, first, last) {
-  const ids = [first.node];
-  const sentences = [];
-  let at;
-  const finding = (more, ...words) => ({ ids, at, summary: [...sentences, ...words].join(". "), ...more });
-  for (let hop = first; hop !== last; ) {
-    const name = hop.name;
-    const why = obstacle(world, hop);
-    if (why) return finding({}, `Not asked: ${why}`);
-    const answer = world.answers.recent(reportPath(hop, last), MAX_AGE);
-    if (!answer) return finding({}, ASKING);
-    at = Math.min(at ?? Infinity, answer.at);
-    const reported = answer.value?.path;
-    if (!reported) return finding({}, silence(hop, answer) ?? `${name} does not know ${last.name}`);
-    const reason = reported.reason && ` (${reported.reason})`;
-    sentences.push(`${name} reports: ${path(reported)}${reason}`);
-    if (reported.path === "none") return finding({ isBroken: true });
-    hop = reported.path === "relay" ? onlyMemberNamed(world, first.mesh, reported.relay) : last;
-    if (!hop || ids.includes(hop.node) || ids.length > MAX_HOPS) return finding({});
-    ids.push(hop.node);
-  }
-  return finding({ isComplete: true }, ...(first === last ? ["A device reaches the mesh only through its peer"] : []));
-}
-
-function onlyMemberNamed(world, mesh, name) {
-  const rows = world.members.map((node) => node.rows.get(mesh)).filter((row) => row?.name === name);
-  return rows.length === 1 ? rows[0] : null;
+function onlyMemberNamed(world, name) {
+  const nodes = world.members.filter((node) => node.name === name);
+  return nodes.length === 1 ? nodes[0].id : null;
 }

@@ -5,8 +5,9 @@ import { ago, statusWords } from "./words.js";
 
 export const MAX_ASKED_UNBIDDEN = 100; // In a larger mesh, all members are asked only on request.
 
-const memberPath = (row) => `/meshes/${row.mesh}/members/${row.node}`;
-export const reportPath = (row, to = null) => `${memberPath(row)}/report${to ? `?path_to=${to.node}` : ""}`;
+export const memberPath = (row) => `/meshes/${row.mesh}/members/${row.node}`;
+export const reportPath = (row) => `${memberPath(row)}/report`;
+export const usersPath = (row, query) => `${memberPath(row)}/users?${new URLSearchParams(query)}`;
 export const connectionsPath = (row) => `${memberPath(row)}/connections`;
 
 // By the field `answer` of a report, or by the code of an error without its `peer-`.

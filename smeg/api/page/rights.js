@@ -7,6 +7,7 @@ import { fieldError } from "./form_errors.js";
 import { comparable, readable } from "./names.js";
 import { lossesOf } from "./users.js";
 import { errorText, h, splitWords } from "./words.js";
+import { ordinaryTags } from "./world.js";
 
 const TAG_NOTES = {
   grants: "All of its tags. Access rules can refer to them.",
@@ -104,7 +105,7 @@ export function rights(client, world, node, changed) {
     if (granted && !revoked && values.how === "revocations") checkRevoked(node.name, before.rights, granted, others);
     close();
     const warnings = (granted?.warnings ?? []).map((warning) => `Warning: ${errorText(warning)}`);
-    const outcome = [tags && tagWords(node.name, tags), granted && rightWords(node.name, granted)];
+    const outcome = [tags && tagWords(node.name, ordinaryTags(tags)), granted && rightWords(node.name, granted)];
     changed([...outcome.filter(Boolean), ...cancellations(revoked, granted), ...warnings].join(". "));
   });
 }

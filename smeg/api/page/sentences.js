@@ -1,4 +1,4 @@
-// Events and signed changes as sentences. The API has a code for each kind, a name, and details as text.
+// Events as sentences. The API has a code for each kind, a name, and details as text.
 
 import { readable } from "./names.js";
 
@@ -37,32 +37,7 @@ const EVENTS = {
   "device-removed": ["The device NAME was removed"],
 };
 
-// The same for the signed history. BY is the signer.
-const CHANGES = {
-  admitted: ["BY added NAME to the mesh", "good"],
-  changed: ["BY updated the certificate of NAME"],
-  evicted: ["BY evicted NAME", "bad"],
-  left: ["NAME left the mesh"],
-  "admin-added": ["NAME became an admin"],
-  "admin-removed": ["NAME is no longer an admin", "warning"],
-  "token-cancelled": ["BY cancelled the NAME"],
-  "rules-changed": ["BY changed the access rules"],
-  "ipv4-changed": ["BY changed the IPv4 setting"],
-  "tags-changed": ["BY changed the tags of NAME"],
-  "reach-changed": ["BY changed the reach of NAME"],
-  "owner-evicted": ["BY evicted the person NAME", "bad"],
-  "limit-changed": ["BY changed the access of NAME"],
-  "names-changed": ["BY changed a DNS record"],
-  "device-added": ["BY added the device NAME", "good"],
-  "device-renewed": ["BY renewed the device NAME"],
-  "device-disabled": ["BY disabled the device NAME"],
-  "device-enabled": ["BY enabled the device NAME"],
-  "device-removed": ["BY removed the device NAME"],
-  "device-evicted": ["BY evicted the device NAME", "bad"],
-};
-
-// Both functions return {parts, detail, tone}. `parts` are texts, and {name, isSubject} for each name.
-
+// Returns {parts, detail, tone}. `parts` are texts, and {name, isSubject} for each name.
 export function eventSentence({ kind, name, mesh, text }) {
   const [template, tone] = EVENTS[kind] ?? [`NAME: ${kind}`];
   // An event about many machines, or about none, has only its text.
@@ -76,27 +51,7 @@ export function eventSentence({ kind, name, mesh, text }) {
   };
 }
 
-export function changeSentence(row) {
-  const [template, tone] = specialChange(row) ?? CHANGES[row.what] ?? [`BY: ${row.what}`];
-  const name = row.subject || row.name || "an unknown machine";
-  return {
-    parts: filled(template, { NAME: name, BY: row.by || "an unknown signer" }),
-    detail: readable(row.summary ?? row.detail),
-    tone,
-  };
-}
-
-const TOKEN_ID_LENGTH = 13;
-
-function specialChange({ what, name, id, by, owner }) {
-  if (what === "admitted" && name && name === by) return ["NAME joined the mesh", "good"];
-  const isInvitation = id.length === TOKEN_ID_LENGTH;
-  if (what === "limit-changed" && isInvitation) return ["BY gave temporary access with the NAME"];
-  if (what !== "tags-changed") return null;
-  return isInvitation ? ["BY created the NAME"] : owner ? ["BY set the owner and the tags of NAME"] : null;
-}
-
 const filled = (template, names) =>
   template
-    .split(/(NAME|BY|MESH)/)
+    .split(/(NAME|MESH)/)
     .map((part, index) => (index % 2 ? { name: readable(names[part]), isSubject: part === "NAME" } : part));

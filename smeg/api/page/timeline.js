@@ -13,7 +13,7 @@ export function entry(time, { parts, detail, tone = "" }, onclick = null) {
     h(
       "p",
       {},
-      parts.map((part) => (typeof part === "string" ? part : named(part))),
+      parts.map((part) => (part.name ? named(part) : part)),
     ),
     h("time", { title: time ? dateAndTime(time) : null }, time ? moment(time) : ""),
     detail ? h("small", {}, commands(detail)) : null,

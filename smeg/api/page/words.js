@@ -93,9 +93,18 @@ export function h(tag, properties = {}, ...children) {
   return element;
 }
 
-// Formats the commands in a text, which are in backticks, as code.
+// The daemon knows no browser's time zone, so its sentences have times in UTC.
+const UTC_TIME = /(\d{4}-\d\d-\d\d) (?:at )?(\d\d:\d\d)(?::\d\d)? UTC/g;
+function withLocalTimes(text) {
+  return text.replace(UTC_TIME, (whole, day, time) => {
+    const seconds = Date.parse(`${day}T${time}Z`) / 1000;
+    return Number.isNaN(seconds) ? whole : dateAndTime(seconds);
+  });
+}
+
+// Formats the commands in a text, which are in backticks, as code, and its times like all others.
 export const commands = (text) =>
-  text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : readable(part)));
+  text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : readable(withLocalTimes(part))));
 
 export const byId = (id) => document.getElementById(id);
 

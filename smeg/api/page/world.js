@@ -11,6 +11,8 @@ const MAX_EVENTS = 400;
 const OWNER_TAG = /^(user|sso|sso-name|sso-tag|sso-state)--/; // see smeg/model/settings/owners.py
 const OWNER_ID = /^(user|sso)--/;
 
+export const ordinaryTags = (tags) => tags.filter((tag) => !OWNER_TAG.test(tag));
+
 // The one word for the state of a row: its `presence`, or a `condition` that says more. signs.js explains the words.
 function statusOf({ presence, condition, ends }) {
   if (presence === "disabled") return ends && ends <= Date.now() / 1000 ? "expired" : presence;
@@ -23,7 +25,7 @@ function memberRow(fields, mesh) {
   row.ownerId = row.tags.find((tag) => OWNER_ID.test(tag));
   row.signsIn = Boolean(row.ownerId?.startsWith("sso--"));
   row.policyTags = row.tags.filter((tag) => row.tags.includes(`sso-tag--${tag}`));
-  row.tags = row.tags.filter((tag) => !OWNER_TAG.test(tag));
+  row.tags = ordinaryTags(row.tags);
   return { ...row, status: statusOf(row), dnsName: readable(row.dns_name ?? "") };
 }
 
@@ -85,6 +87,7 @@ export class World {
     this.events = []; // newest first
     this.traffic = new Map(); // by node id: {at: [], received: [], sent: []}
     this.answers = null; // what members have answered: see answers.js
+    this.ownChanges = 0; // how many changes were made in this page
     this.fetched = 0; // the time of the last update, in milliseconds since 1970
   }
 

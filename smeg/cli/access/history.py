@@ -16,34 +16,8 @@ from smeg.cli.output import Cell, local_time, print_message, sanitise, show_rows
 from smeg.cli.parameters import MESH, MeshArgument, only_mesh
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.history_sentences import detail_of, sentence, signer_of, subject_of
 from smeg.commands.admins import HISTORY, History, HistoryRow
-from smeg.commands.values import SHORT_ID_LENGTH
-
-_SENTENCES = {
-    "admitted": "{signer} added {subject}",
-    "changed": "{signer} updated the certificate of {subject}",
-    "evicted": "{signer} evicted {subject}",
-    "left": "{subject} left the mesh",
-    "admin-added": "{signer} made {subject} an admin",
-    "admin-removed": "{signer} removed {subject} from the admins",
-    "token-cancelled": "{signer} cancelled the {subject}",
-    "rules-changed": "{signer} changed the access rules",
-    "ipv4-changed": "{signer} changed the IPv4 setting",
-    "tags-changed": "{signer} set the tags of {subject}",
-    "reach-changed": "{signer} set the reach of {subject}",
-    "owner-evicted": "{signer} evicted the person {subject}",
-    "limit-changed": "{signer} changed the access of {subject}",
-    "names-changed": "{signer} changed a DNS record",
-    "device-added": "{signer} added the device {subject}",
-    "device-renewed": "{signer} renewed the device {subject}",
-    "device-disabled": "{signer} disabled the device {subject}",
-    "device-enabled": "{signer} enabled the device {subject}",
-    "device-removed": "{signer} removed the device {subject}",
-    "device-evicted": "{signer} evicted the device {subject}",
-}
-"""The sentence that a terminal shows for each kind of entry."""
-_UNKNOWN_KIND = "{signer} signed {what} for {subject}"
-"""For an entry from the daemon of a later release."""
 
 
 class _FileFields(TypedDict, total=False):
@@ -118,9 +92,9 @@ def _show_table(entries: Sequence[HistoryRow]) -> None:
     columns: dict[str, Cell[HistoryRow]] = {
         "WHEN": lambda row: local_time(row["at"]),
         "WHAT": "what",
-        "WHO": _subject,
-        "SIGNED BY": _signer,
-        "DETAIL": _detail,
+        "WHO": subject_of,
+        "SIGNED BY": signer_of,
+        "DETAIL": detail_of,
     }
     show_rows(entries, columns)
 
@@ -134,26 +108,5 @@ def _show_sentences(entries: Sequence[HistoryRow]) -> None:
             print_message(sanitise(sentence(row)), f"{time_of_day:5}  ")
 
 
-def sentence(row: HistoryRow) -> str:
-    template = _SENTENCES.get(row["what"], _UNKNOWN_KIND)
-    if row["what"] == "admitted" and row["name"] == _signer(row):
-        # The founder of a mesh signs its own admission.
-        template = "{subject} joined the mesh"
-    sentence = template.format(signer=_signer(row), subject=_subject(row), what=row["what"])
-    return f"{sentence}: {_detail(row)}" if _detail(row) else sentence
-
-
 def _day(row: HistoryRow) -> str:
     return local_time(row["at"]).partition(" ")[0]
-
-
-def _subject(row: HistoryRow) -> str:
-    return row.get("subject") or row["name"] or row["id"][:SHORT_ID_LENGTH]
-
-
-def _signer(row: HistoryRow) -> str:
-    return row["by"] or row["signer"][:SHORT_ID_LENGTH]
-
-
-def _detail(row: HistoryRow) -> str:
-    return row.get("summary", row["detail"])

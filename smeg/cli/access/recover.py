@@ -5,13 +5,13 @@ from collections.abc import Sequence
 
 import click
 
-from smeg.cli.access.history import sentence
 from smeg.cli.access.recovery_code import ask_for_code
 from smeg.cli.expiry_parameters import Ago
 from smeg.cli.output import confirm, local_time, name_and_id, print_message, sanitise
 from smeg.cli.parameters import NODE, mesh_or_dormant_argument
 from smeg.cli.program import report, report_with_hint, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.client.history_sentences import sentence
 from smeg.commands.argument_limits import JOURNAL_SECONDS
 from smeg.commands.recovery import RECOVER, Recovered, RecoverRequest, ReturningRow
 from smeg.commands.values import SHORT_ID_LENGTH

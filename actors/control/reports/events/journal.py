@@ -196,8 +196,8 @@ def _member_events(new: m.MembersChanged, old: m.MembersChanged, view: MeshView)
 
 def _liveness_events(new: m.LivenessChanged, old: m.LivenessChanged, view: MeshView) -> Iterator[Event]:
     changes = (
-        ("pruned", new.pruned - old.pruned),
-        ("daemon-down", new.down - old.down),
+        ("pruned", new.pruned - old.pruned - new.still_offline),
+        ("daemon-down", new.down - old.down - new.still_offline),
         ("back", (old.pruned | old.down) - new.pruned - new.down),
     )
     for kind, keys in changes:

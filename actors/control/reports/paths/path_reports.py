@@ -210,12 +210,15 @@ class PathReport(MemberPaths):
         is_alive = not view.is_isolated and view.history.seconds_unchanged(key, self._now) >= UNDIAGNOSED_SECONDS
         return f"{symptom}, but it is alive: does a firewall separate the two hosts?" if is_alive else symptom
 
-    def _failed_attempt_clause(self, member: NodeKey) -> str:
+    def has_attempt_failed(self, member: NodeKey) -> bool:
+        """Whether an attempt at a direct tunnel has failed since the path last changed."""
         history = self._view.history
         since = history.changed_at.get(member, 0)
         tried = history.wireguard.get(member, {}).values()
-        has_failed = any(attempt.at >= since for attempt in tried)
-        return ", and an attempt at a direct tunnel failed" if has_failed else ""
+        return any(attempt.at >= since for attempt in tried)
+
+    def _failed_attempt_clause(self, member: NodeKey) -> str:
+        return ", and an attempt at a direct tunnel failed" if self.has_attempt_failed(member) else ""
 
     def endpoints(self, key: NodeKey) -> list[AttemptRow]:
         """The endpoints of a member, with the result of the last attempt at each: by WireGuard, and by gossip."""

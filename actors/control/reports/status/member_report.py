@@ -47,6 +47,7 @@ def _path(view: MeshView, own: NodeKey, member_id: str) -> ReportedPath | None:
     return {
         "path": path.kind,
         "reason": _reason_code(view, paths, own, member),
+        "attempt_failed": paths.has_attempt_failed(member),
         "relay": node_id(path.next_hop) if path.kind == "relay" and path.next_hop else "",
         "round_trip_ms": fields.get("round_trip_ms"),
         "loss": fields.get("loss"),
