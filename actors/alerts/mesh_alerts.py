@@ -166,7 +166,8 @@ class MeshAlerts:
 
     def _adopt(self, test: _Test, attempt: Attempt, now: float) -> AddedWebhook:
         """Raises `LocalError`, and then the former webhook stays."""
-        subscription = replace(test.job.subscription, format=attempt.accepted_format)
+        asked = test.job.subscription
+        subscription = replace(asked, format=attempt.accepted_format, is_format_detected=asked.format is None)
         before = self._sender.saved if self._sender is not None else SavedAlerts()
         # If the URL is the same, it still awaits the recoveries of the members that were reported to it.
         # What is owed goes to the new webhook in any case.

@@ -148,6 +148,7 @@ class Sender:
             sender={"node": node_id(mesh.own), "name": self._name_of(mesh.own)},
             host=subscription.url.host,
             format=self._shown_format,
+            automatic_format=subscription.has_automatic_format,
             after=subscription.after,
             direct=subscription.direct,
             watch=list(subscription.watch),

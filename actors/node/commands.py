@@ -205,6 +205,7 @@ def _add_device(context: CommandContext, arguments: AddDeviceRequest) -> list[Ou
 
 @handles(names.ADD_NAME)
 @handles(names.ADD_SERVICE_ADDRESS)
+@handles(names.CHECK_NAME)
 @handles(names.FORWARD_DOMAIN)
 @handles(names.REMOVE_NAME)
 @handles(SETUP_PLAN)

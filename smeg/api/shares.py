@@ -7,19 +7,29 @@ from fastapi import APIRouter
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.client.ipv4 import disable_ipv4, enable_ipv4
-from smeg.client.sharing import SharedSubnet, share_network
+from smeg.client.sharing import SharedSubnet, SharePreview, preview_share, share_network
 from smeg.commands.declaration import Http
 from smeg.commands.shares import SHARES, UNSHARE, ShareList, SubnetArguments
-from smeg.commands.values import Changed, Constraints, NoArguments, OfflineInMesh
+from smeg.commands.values import Changed, Constraints, NoArguments, NodeRef, OfflineInMesh
 
 router = APIRouter()
 _MapTo = TypedDict("_MapTo", {"as": NotRequired[Annotated[str, Constraints("subnet", example="10.201.0.0/24")] | None]})
 
 
-class ShareSubnetRequest(SubnetArguments, _MapTo):
+class SubnetAtSite(SubnetArguments, _MapTo):
     site: NotRequired[Annotated[str, Constraints("dns label", example="office")] | None]
     """A name for the site; by default the present one, or the name of this node. Subnet routers with the same subnet
     and site fail over to each other."""
+
+
+class PreviewShareRequest(SubnetAtSite):
+    node: NotRequired[NodeRef]
+    """The member that would share the subnet. Default: this node."""
+    mesh: NotRequired[Annotated[str, Constraints("name or id", example="paris")]]
+    """The mesh of `node`."""
+
+
+class ShareSubnetRequest(SubnetAtSite):
     translate: NotRequired[bool]
     """Default: true. With false, machines in the subnet see the members' own addresses, and need a route back."""
     both_ways: NotRequired[bool]
@@ -43,6 +53,15 @@ class EnableIpv4Request(OfflineInMesh):
 def shares(daemon: Daemon, arguments: NoArguments) -> ShareList:
     """The shared subnets and their subnet routers."""
     return daemon.ask(SHARES({}))
+
+
+@operation(router, Http("GET /shares/preview"))
+def check_share(daemon: Daemon, arguments: PreviewShareRequest) -> SharePreview:
+    """The errors and warnings that sharing a subnet would give. Nothing is changed."""
+    mapped = arguments.get("as") or ""
+    return preview_share(
+        daemon.ask, arguments["network"], arguments.get("site"), mapped, arguments.get("mesh"), arguments.get("node")
+    )
 
 
 @operation(router, Http("PUT /shares"))

@@ -17,16 +17,14 @@ from smeg.edges.disk.files import store_errors
 from smeg.edges.system.user_files import PUBLIC
 from smeg.errors import LocalError, suppress_codes
 from smeg.util.default_paths import default_config_file
-from smeg.util.domains import external_domain, is_within
+from smeg.util.domains import PRIVATE_TOP_LEVEL, external_domain, is_within
 
-_PRIVATE_TOP_LEVEL = ("corp", "example", "home", "internal", "intranet", "lan", "localdomain", "private", "test")
-"""Top-level domains that private networks use, and that the internet does not have."""
 _Edit = Callable[[Mapping[str, str]], dict[str, str]]
 """Takes the accepted domains, each with the id of its mesh, and returns the changed ones."""
 
 
 def is_public_top_level(domain: str) -> bool:
-    return "." not in domain and domain not in _PRIVATE_TOP_LEVEL
+    return "." not in domain and domain not in PRIVATE_TOP_LEVEL
 
 
 def has_names_in(row: NameRow, domain: str) -> bool:

@@ -4,22 +4,36 @@ import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from ipaddress import ip_network
-from typing import NotRequired, TypedDict
+from typing import NamedTuple, NotRequired, TypedDict
 
 from smeg.client.disk_failures import disk_failures
 from smeg.client.granting import grant_hint, try_grant
+from smeg.client.member_reports import find_member
 from smeg.client.network_namespace import shares_namespace_with_daemon
 from smeg.client.overlay import require_kernel
 from smeg.client.polling import poll_for
 from smeg.client.share_warnings import share_warnings
 from smeg.commands.declaration import Ask
+from smeg.commands.members import MemberRow
 from smeg.commands.node import STATUS
-from smeg.commands.shares import SHARE, SHARES, MeshOfShare, ServiceAddressRow, ShareRequest, ShareRow, WithheldShare
-from smeg.commands.values import Changed, ProblemRow, problem_row
+from smeg.commands.shares import (
+    SHARE,
+    SHARES,
+    MeshOfShare,
+    ServiceAddressRow,
+    ShareList,
+    ShareRequest,
+    ShareRow,
+    SharesRequest,
+    WithheldShare,
+)
+from smeg.commands.values import Changed, MeshName, ProblemRow, problem_row
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.netlink.route_listing import routes_to
 from smeg.edges.underlay.addresses import source_address
 from smeg.errors import LocalError, Problem
+from smeg.model.routes.local_shares import read_mapped_subnet
+from smeg.model.routes.shares import check_shareable
 from smeg.problems.routes import CONTAINERS_BLOCKED
 from smeg.util.dns_labels import label_or_text
 
@@ -52,6 +66,81 @@ class SharedSubnet(Changed):
     this host."""
 
 
+class SharePreview(TypedDict):
+    network: str
+    """The subnet, without host bits."""
+    range: str
+    """The mapped subnet that was asked for, likewise. Empty if it is automatic."""
+    site: str
+    warnings: list[ProblemRow]
+    """Signs that this is the wrong machine, and the other members' shares with the same addresses."""
+
+
+class _Plan(NamedTuple):
+    router: str
+    """The id of the subnet router."""
+    site: str
+    meshes: list[MeshOfShare]
+    existing: list[ShareRow]
+    warnings: list[Problem]
+    is_new: bool
+
+
+def preview_share(
+    ask: Ask, net: str, site: str | None, mapped_subnet: str, mesh: str | None = None, node: str | None = None
+) -> SharePreview:
+    """Check a share of this node, or of the member `node` of `mesh`, and change nothing. Raises `LocalError`."""
+    if bool(mesh) != bool(node):
+        raise LocalError("bad-argument", "mesh and node belong together", "give both, or neither for this node")
+    other = find_member(ask, mesh, node) if mesh and node else None
+    plan = _plan(ask, net, site, mapped_subnet, other)
+    return {"network": net, "range": mapped_subnet, "site": plan.site, "warnings": [*map(problem_row, plan.warnings)]}
+
+
+def _plan(
+    ask: Ask, net: str, site: str | None, mapped_subnet: str, other: tuple[MeshName, MemberRow] | None = None
+) -> _Plan:
+    """Make all checks that need no permission. The routes and `exportRoutes` of an `other` member are not known."""
+    networks = [net, mapped_subnet] if mapped_subnet else [net]
+    status = ask(STATUS({}))
+    router = other[1]["node"] if other else str(status["node"])
+    label = label_or_text(other[1]["name"] if other else status["name"])
+    # A subnet that is shared again keeps its site, because rules and its mapped subnet depend on that.
+    chosen_site = label_or_text(site) if site else _present_site(ask, router, net)
+    site_label = chosen_site or label
+    check_shareable(ip_network(net), site_label)
+    if mapped_subnet:
+        read_mapped_subnet(mapped_subnet, ip_network(net))
+
+    def shares_at(site: str) -> ShareList:
+        request = SharesRequest(networks=networks, site=site)
+        return ask(SHARES({**request, "node": router} if other else request))
+
+    is_site_explicit = site is not None or site_label != label
+    existing = shares_at(site_label)
+    if other:
+        meshes = [mesh for mesh in existing["meshes"] if mesh["id"] == other[0]["id"]]
+    else:
+        meshes = _exporting_meshes(existing["meshes"], net)
+    _check_no_conflict(existing["shares"], router, net, mapped_subnet, site_label, is_site_explicit=is_site_explicit)
+    if ip_network(net).version == 4:  # IPv6 subnets have no site.
+        _check_is_no_service(existing["service_addresses"], meshes, site_label)
+        site_label = chosen_site or existing.get("default_site", label)
+        if not chosen_site and site_label != label:  # The conflicts depend on the site.
+            existing = shares_at(site_label)
+    meshes, conflicts = _without_conflicts(meshes, existing.get("conflicts", {}))
+
+    mesh_names = {mesh["name"] for mesh in meshes}
+    in_meshes = [row for row in existing["shares"] if row["mesh"] in mesh_names]
+    other_rows = [row for row in in_meshes if row["node"] != router]
+    own_rows = [row for row in in_meshes if row["node"] == router and row["network"] == net]
+    knows_routes = not other and shares_namespace_with_daemon(status["meshes"])
+    routes = routes_to([ip_network(net)]) if knows_routes else []
+    warnings = [*conflicts, *share_warnings(networks, site_label, other_rows, routes)]
+    is_new = not any(row["site"] == site_label or not row["site"] for row in own_rows)  # IPv6 subnets have no site.
+    return _Plan(router, site_label, meshes, existing["shares"], warnings, is_new)
+
+
 def share_network(
     ask: Ask,
     net: str,
@@ -68,33 +157,10 @@ def share_network(
 
     Before anything is changed, `warn` gets the warnings, and whether the share is new. It may raise to abort.
     """
-    networks = [net, mapped_subnet] if mapped_subnet else [net]
-    status = ask(STATUS({}))
-    own_id = str(status["node"])
-    own_label = label_or_text(status["name"])
-    # A subnet that is shared again keeps its site, because rules and its mapped subnet depend on that.
-    chosen_site = label_or_text(site) if site else _present_site(ask, own_id, net)
-    site_label = chosen_site or own_label
-    is_site_explicit = site is not None or site_label != own_label
-    existing = ask(SHARES({"networks": networks, "site": site_label}))
-    meshes = _exporting_meshes(existing["meshes"], net)
-    _check_no_conflict(existing["shares"], own_id, net, mapped_subnet, site_label, is_site_explicit=is_site_explicit)
-    if ip_network(net).version == 4:  # IPv6 subnets have no site.
-        _check_is_no_service(existing["service_addresses"], meshes, site_label)
-        site_label = chosen_site or existing.get("default_site", own_label)
-        if not chosen_site and site_label != own_label:  # The conflicts depend on the site.
-            existing = ask(SHARES({"networks": networks, "site": site_label}))
-    meshes, conflicts = _without_conflicts(meshes, existing.get("conflicts", {}))
-
-    mesh_names = {mesh["name"] for mesh in meshes}
-    in_meshes = [row for row in existing["shares"] if row["mesh"] in mesh_names]
-    other_rows = [row for row in in_meshes if row["node"] != own_id]
-    own_rows = [row for row in in_meshes if row["node"] == own_id and row["network"] == net]
-    routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status["meshes"]) else []
-    warnings = [*conflicts, *share_warnings(networks, site_label, other_rows, routes)]
-    is_new = not any(row["site"] == site_label or not row["site"] for row in own_rows)  # IPv6 subnets have no site.
+    own_id, site_label, meshes, existing, warnings, is_new = _plan(ask, net, site, mapped_subnet)
     warn(warnings, is_new)
 
+    networks = [net, mapped_subnet] if mapped_subnet else [net]
     require_kernel(ask, "a subnet router")
     permitted = _obtain_permission(ask, meshes, own_id, networks)
     is_newly_permitted = any(not mesh["may_share"] for mesh in permitted)
@@ -111,7 +177,7 @@ def share_network(
         "shares": published,
         "problems": problems,
         "warnings": [*map(problem_row, warnings), *_container_problems(ask, net)],
-        "router_routes": _router_routes(request, to_route, existing["shares"], own_id),
+        "router_routes": _router_routes(request, to_route, existing, own_id),
         "changed": changed,
     }
 
@@ -131,10 +197,10 @@ def _check_no_conflict(
         if is_namesake and ip_network(net).overlaps(ip_network(row["network"])):
             message = f"another node called {site} already shares {row['network']}"
             hint = f"if it is the same network, add `--site {site}`; otherwise, choose another site"
-            raise LocalError("site-unclear", message, hint)
+            raise LocalError("site-unclear", message, hint).about("site")
         if not is_same_network and mapped_subnet and mapped_subnet in (row["network"], row["range"]):
             message = f"{mapped_subnet} already leads to {row['network']} at {row['site'] or row['name']}"
-            raise LocalError("range-taken", message, "choose other addresses with --as")
+            raise LocalError("range-taken", message, "choose other addresses with --as").about("as")
 
 
 def _without_conflicts(
@@ -158,7 +224,7 @@ def _check_is_no_service(services: Sequence[ServiceAddressRow], meshes: Sequence
     for service in services:
         if service["name"] == site and service["mesh"] in mesh_names:
             message = f"{site} is a service in {service['mesh']}, so it cannot also be the site of a subnet"
-            raise LocalError("name-taken", message, "choose another site with --site")
+            raise LocalError("name-taken", message, "choose another site with --site").about("site")
 
 
 def _exporting_meshes(meshes: list[MeshOfShare], net: str) -> list[MeshOfShare]:

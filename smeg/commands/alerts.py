@@ -41,6 +41,8 @@ class WebhookRow(TypedDict):
     host: str
     """The host of the webhook. The rest of its URL is secret."""
     format: BodyFormat
+    automatic_format: NotRequired[bool]
+    """Whether nobody has chosen `format`."""
     after: int
     """The seconds for which a member must be offline before it is reported."""
     direct: bool

@@ -28,6 +28,8 @@ class ExitRow(ExitNode, Ipv4Conflict):
     """Whether the exit node carries IPv4 as well as IPv6."""
     uses: list[str]
     """The ids of the other exit nodes to which this one may forward traffic."""
+    impairment: NotRequired[str]
+    """Why the exit node is only a last resort, such as DNS servers that fail. Empty while it reports no fault."""
 
 
 class WithheldExit(ExitNode):  # An exit node that has withdrawn its default route.

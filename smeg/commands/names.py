@@ -7,7 +7,7 @@ A "site" is the name of a shared subnet's location, which tells overlapping subn
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, Constraints, InMesh, MeshName, ProblemRow
+from smeg.commands.values import Changed, Constraints, InMesh, MeshName, NodeRef, ProblemRow
 
 NameText = Annotated[str, Constraints(low=1, high=256, example="wiki")]
 DomainText = Annotated[str, Constraints(low=1, high=256, example="office.lan")]
@@ -159,6 +159,41 @@ REMOVE_NAME = Command(
     "remove-name", RecordArguments, ChangedName,
     "Remove a DNS record, a service address or a split DNS domain. Needs the mesh's admin key on this node.",
     actor="mesh", effect="update", requires=("documents",), http=Http("DELETE /meshes/{mesh}/names/{name}"),
+)  # fmt: skip
+
+
+class NamePreview(TypedDict):
+    name: str
+    """The full name."""
+    meant: str | None
+    """For a name outside the mesh's zone, such as `git.web`: the name in that zone which was probably meant."""
+    warnings: list[str]
+    """What breaks if the present record of this name is removed."""
+
+
+CHECK_NAME = Command(
+    "check-name", RecordArguments, NamePreview, "How a name is read, and what depends on it. Nothing is changed.",
+    actor="mesh", requires=("documents",), http=Http("GET /meshes/{mesh}/names/{name}/preview"),
+)  # fmt: skip
+
+
+class StrandedRecordsRequest(InMesh):
+    node: NotRequired[NodeRef]
+    """The subnet router. Default: this node."""
+    prefixes: NotRequired[Annotated[list[str], Constraints("prefixes")]]
+    """The permissions that it would lose."""
+    network: NotRequired[Annotated[str, Constraints("subnet", example="192.168.1.0/24")]]
+    """The subnet that it would stop sharing."""
+
+
+class StrandedRecords(TypedDict):
+    warnings: list[str]
+
+
+STRANDED_RECORDS = Command(
+    "stranded-records", StrandedRecordsRequest, StrandedRecords,
+    "The DNS records that would lose their target by `revoke` or `unshare`. Nothing is changed.",
+    actor="mesh", requires=("documents",), http=Http("GET /meshes/{mesh}/stranded-records"),
 )  # fmt: skip
 
 

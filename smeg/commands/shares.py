@@ -89,6 +89,8 @@ class SharesRequest(TypedDict):
     networks: NotRequired[list[str]]
     site: NotRequired[str]
     """The site at which this node is about to share the first network. The request fails if that needs an upgrade."""
+    node: NotRequired[str]
+    """With `site`: the id of the member that is about to share it, if that is not this node."""
 
 
 class ShareList(TypedDict):

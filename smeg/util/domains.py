@@ -8,6 +8,8 @@ from smeg.util.notation import short_repr, single_spaced
 MAX_LENGTH = 253
 MAX_DOMAINS = 100
 """The most split DNS domains that a mesh may use or a host may accept. systemd-resolved takes about 250 for a link."""
+PRIVATE_TOP_LEVEL = ("corp", "example", "home", "internal", "intranet", "lan", "localdomain", "private", "test")
+"""Top-level domains that private networks use, and that the internet does not have."""
 DEFAULT_ZONE = "smeg"
 
 

@@ -260,6 +260,11 @@ def test_the_test_message_finds_the_format_unless_one_is_given(home):
     assert refusal(vps.notify, format="text") == "notify-test-failed"
     assert vps.notify()["webhook"]["format"] == "json"
     assert not vps.notify()["changed"]
+    for chosen in (None, "json"):
+        vps.notify(format=chosen)
+        restart(vps)
+        home.run(10)
+        assert vps.ask("notify-list")["webhooks"][0]["automatic_format"] == (chosen is None)
 
 
 def test_the_key_finds_the_format_with_its_first_alert(home):

@@ -29,7 +29,7 @@ TESTED_ELSEWHERE = {"leave_mesh", "make_code", "notify_add", "offer", "ping", "r
 """`notify_add` would make the daemon connect to a generated URL."""
 OWN_SYNTAX = {
     "accept_domain", "add_name", "ask_for_ipv4", "decline_domain", "forward_domain", "remove_name",
-    "add_service_address", "check_guest", "restore_rules", "bridge_on",
+    "add_service_address", "check_guest", "check_name", "check_share", "stranded_records", "restore_rules", "bridge_on",
     "add_device", "allowed", "apply_rules", "check_configuration", "convergence", "delete_device", "evicted", "grant",
     "invite", "join_mesh", "new_mesh", "old_create", "old_join", "put_alias", "put_description", "query",
     "device_add", "device_renew", "disable_device", "draft_rules", "enable_device", "extend_owner",

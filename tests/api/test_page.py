@@ -210,7 +210,7 @@ def test_an_error_after_an_eviction_is_shown(browser: Browser, bare: Page) -> No
 
 
 @pytest.mark.long
-def test_a_share_that_displaces_another_can_be_undone(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
+def test_a_share_that_displaces_another_asks_first(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
     alone().serve(daemon)
     office = "192.168.1.0/24"
     shares = [
@@ -218,15 +218,15 @@ def test_a_share_that_displaces_another_can_be_undone(browser: Browser, daemon: 
         for name, network in (("rome", "192.168.0.0/16"), ("paris-1", office))
     ]
     meshes = [{"name": "paris", "id": node_id("paris"), "may_share": True, "exported": True}]
-    daemon.answers |= {"shares": {"shares": shares, "meshes": meshes}, "share": {}, "unshare": {}}
+    daemon.answers |= {"shares": {"shares": shares, "meshes": meshes}, "share": {}}
     daemon.answers |= {"exits": {"exits": [], "meshes": []}, "proxy-socket": {"path": ""}}
     with opened(browser, api) as page:
         open_tab(page, "Routes")
         page.get_by_role("textbox", name="Subnet", exact=True).fill(office)
         press(page, "Share from paris-1")
         page.locator("dialog").get_by_text(f"This takes {office} out of 192.168.0.0/16 of rome").wait_for()
-        press(page, "Stop sharing")
-        page.get_by_text(f"{office} is no longer shared").wait_for()
+        press(page, "Cancel")
+        assert "share" not in [command for command, _ in daemon.asked]
 
 
 @pytest.mark.long
@@ -393,7 +393,7 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         open_tab(page, "Routes")
         page.get_by_role("textbox", name="Subnet", exact=True).fill("192.168.1.7/24")
         press(page, "Share from ada")
-        page.get_by_text("Members can now reach 192.168.1.7/24").wait_for()
+        page.get_by_text("Members can now reach 192.168.1.0/24").wait_for()
         shared = lambda: [each["network"] for each in cy.ask("shares")["shares"]]  # noqa: E731
         wait_for("cy knows", lambda: shared() == ["192.168.1.0/24"], 10)
         press(page, "Stop sharing…")
@@ -620,8 +620,8 @@ def test_an_exit_is_used_with_local_names_and_paused(browser: Browser, real: tup
         page.reload()
         page.get_by_text("203.0.113.0/24").wait_for()
         page.get_by_label("local network's DNS server").check()
-        press(page, "Use on ada")
-        wait_for_message(page, "The internet traffic of ada goes through cy")
+        wait_for_message(page, "Queries to the local network's DNS server are allowed")
+        assert page.get_by_role("button", name="Use on").count() == 0
         assert ada.ask("exits")["local_names"]
         assert ada.ask("exits")["exceptions"] == ["203.0.113.0/24"]
         press(page, "Stop using it")

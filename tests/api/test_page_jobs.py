@@ -132,6 +132,13 @@ def test_a_record_is_edited_and_a_service_is_replaced_only_after_a_question(page
     wait_for_words(page, "Before, it was forwarded to cy:5353 and ada")
     wait_for_value("one server stays", lambda: record("lan")["servers"], ["cy:5353"], 20)
 
+    page.get_by_placeholder("wiki").fill("git.web")
+    card(page, "Add a record").locator("[name=target]").select_option(label="ada")
+    press(page, "Add")
+    page.get_by_role("heading", name="Did you mean git.web.home.smeg?").wait_for()
+    press(page, "Add")
+    wait_for_words(page, "git.web.home.smeg was added")
+
 
 def test_alerts_are_set_up_changed_and_turned_off(page, home, webhook):
     ada, _, _ = home
@@ -172,7 +179,7 @@ def test_a_browser_that_keeps_its_token_like_a_sign_in_is_not_offered_alerts(pag
     assert card(page, "Alerts").get_by_role("button").count() == 0
 
 
-def test_a_huge_subnet_asks_first_and_permissions_end_in_routes(page, home):
+def test_a_huge_subnet_is_refused_and_permissions_end_in_routes(page, home):
     ada, cy, _ = home
     lan = "192.168.1.0/24"
 
@@ -182,17 +189,15 @@ def test_a_huge_subnet_asks_first_and_permissions_end_in_routes(page, home):
     open_tab(page, "Routes")
     form = card(page, "Share a subnet")
     form.get_by_role("combobox").select_option(label="cy")
-    for network in ("::/0", "0.0.0.0/1", "0.0.0.0/0"):
-        form.locator("[name=network]").fill(network)
-        form.get_by_role("button").click()
-        press(page, "Cancel")
+    form.locator("[name=network]").fill("0.0.0.0/0")
+    form.get_by_role("button").click()
+    form.locator("[name=network][aria-invalid=true]").fill("10.1.2.3/16")
     assert prefixes() == []
     form.get_by_role("button").click()
-    press(page, "Share anyway")
     press(page, "Close")
-    press_in_row(page, "0.0.0.0/0", "Revoke…")
+    press_in_row(page, "10.1.0.0/16", "Revoke…")
     press(page, "Revoke")
-    wait_for_message(page, "cy may no longer share 0.0.0.0/0")
+    wait_for_message(page, "cy may no longer share 10.1.0.0/16")
 
     ada.does("grant", "cy", "--prefix", lan)
     wait_for_value("cy has the permission", lambda: prefixes(cy), [lan], 20)

@@ -50,6 +50,7 @@ def test_an_exit_without_resolver_fails_over_and_comes_back(world):
     office, used, other = two_exits(world)
     cut_off(office, used, RESOLVER)
     wait_until_it_has_given_way(office, used, other, "exit-no-resolver")
+    assert [row["name"] for row in office.laptop.call("exits")["exits"] if row["impairment"]] == [used.name]
     shell(office.router, "iptables -F")
     wait_for_value("the exit in use", lambda: in_use(office), [used.name], 15)
     office.wait_until_it_works()

@@ -20,6 +20,7 @@ _NEED_ARGUMENTS = (
     "setup-access",
     "rules-preview",
     "identify",
+    "check-name",
     "guest-routes",
     "guest-destinations",
     "prepare-move",
@@ -112,6 +113,7 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield "notify-off", {}
     yield "rules-preview", {"change": "remove"}
     yield "rules-remove", {}
+    yield "check-name", {"name": "wiki"}
     yield "remove-name", {"name": "wiki"}
     yield "decline-domain", {"domain": "office.lan"}
     yield "admin-remove", {"node": "two"}

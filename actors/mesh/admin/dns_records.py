@@ -20,7 +20,7 @@ from smeg.acl.services import read_service
 from smeg.acl.verdicts import Evaluator
 from smeg.commands import names as commands
 from smeg.dns.external_domains import endpoint_names
-from smeg.dns.record_warnings import access_denied_warning, incomplete_name_warnings
+from smeg.dns.record_warnings import access_denied_warning, incomplete_name_warnings, lost_service_warnings, meant_name
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import MAX_TIME
 from smeg.documents.keys import NodeKey
@@ -65,6 +65,14 @@ class DnsRecordCommands:
 
     def record_warnings(self, record: DnsRecord) -> list[str]:
         return list(incomplete_name_warnings(self._context.facts, record, self._directory.mesh_name, self._zone))
+
+    @method_handles(commands.CHECK_NAME)
+    def preview(self, arguments: commands.RecordArguments) -> Change[commands.NamePreview]:
+        facts = self._context.facts
+        key = self.parse_key(arguments["name"])
+        meant = meant_name(facts, key, self._directory.mesh_name, self._zone)
+        warnings = list(lost_service_warnings(facts, key))
+        return Change(response=commands.NamePreview(name=self._full_name(key), meant=meant, warnings=warnings))
 
     def checked_service(self, arguments: commands.AddServiceAddressRequest) -> ServiceAddress:
         providers = [without_zone(each, self.own_zones) for each in arguments.get("providers") or ()]
@@ -157,6 +165,8 @@ class DnsRecordCommands:
     ) -> Change[commands.ChangedName]:
         """Complete a write of `key`: drop the entries of the services that have ended."""
         ended = ServiceSigner(self._context).drop_ended(key) if response["changed"] else ()
+        if response["replaced"]:
+            response["warnings"] += lost_service_warnings(self._context.facts, key)
         return Change(documents=tuple(dict.fromkeys((*documents, *ended))), response=response)
 
     @property
@@ -208,7 +218,8 @@ class DnsRecordCommands:
                 hint = "choose another name; or add --replace, which ends its failover"
                 message = f"{self._full_name(record.key)} is already a service"
                 reason = f"{self._full_name(record.key)} is {self._describe(record.key)}, and this ends its failover"
-                raise LocalError("name-taken", message, hint).about("replace", reason)
+                reasons = reason, *lost_service_warnings(self._context.facts, record.key)
+                raise LocalError("name-taken", message, hint).about("replace", "; ".join(reasons))
             message = f"{self._full_name(record.key)} already has another target: it is {self._describe(record.key)}"
             raise LocalError("name-taken", message, "to change its target, add --replace").about("replace")
 

@@ -67,7 +67,7 @@ function setUp({ client, world, mesh, changed }, webhook) {
     field("Offline for", input("after", after, { required: true }), "Such as 90s or 10m."),
     field("Watch only (optional)", selectors("watch"), "Machines or tag:NAME. By default, all permanent members."),
     field("Ignore (optional)", selectors("ignore")),
-    field("Format", choice("format", FORMATS, webhook.format)),
+    field("Format", choice("format", FORMATS, webhook.automatic_format ? "" : webhook.format)),
     h("label", { class: "check" }, direct, "Bypass the kill switch; the webhook then sees this machine's own address"),
   ];
   open("Alerts", fields, "Send a test, and save", async (values) => {

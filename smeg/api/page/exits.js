@@ -51,15 +51,20 @@ function exitList(context, options, present, own, users, ownUsers, permissions) 
       () => client.request("DELETE", path),
       () => changed(message),
     );
-  const useButton = ({ node, name }) =>
+  const useButton = ({ node, name, used }) =>
     requestButton(
-      `Use on ${own}`,
+      used ? "Use only this one" : `Use on ${own}`,
       () => useExit(client, { node, ...options.values() }),
       (result) => changed(outcome(own, name, result)),
     );
-  const use = (exit) => (exit.denied ? hint(`Not allowed for ${own}`) : useButton(exit));
+  const use = (exit) => {
+    if (exit.denied) return hint(`Not allowed for ${own}`);
+    const isOnlyChoice = uses && present.uses_exits.join() === exit.node;
+    return isOnlyChoice ? null : useButton(exit);
+  };
+  const status = (row) => (row.impairment ? "last resort" : stateWord(row.state)) + (row.used ? ", in use" : "");
   const revoke = (exit) => revokeButtonFor(context, exit, permissions);
-  const rows = exits.map((row, at) => ({ ...row, state: stateWord(row.state), IPv4: row.ipv4, users: users[at] }));
+  const rows = exits.map((row, at) => ({ ...row, state: status(row), IPv4: row.ipv4, users: users[at] }));
   const hasOthers = exits.some((row) => row.state !== "self");
   const buttons = [
     isSet && stop("Stop using it", "/exits/used", `${own} no longer uses an exit node`),
@@ -73,6 +78,7 @@ function exitList(context, options, present, own, users, ownUsers, permissions) 
         )
       : empty(offers ? `${own} is set up as an exit node. No other member is one.` : "No exit nodes yet."),
     ownUsers.map((words) => h("p", {}, `Users of ${own}: ${words}.`)),
+    exits.flatMap((row) => (row.impairment ? h("p", {}, `${row.name} is only a last resort: ${row.impairment}`) : [])),
     withheld.length && [h("p", {}, "Currently not advertised:"), table(withheld, ["name", "mesh", "reason"], revoke)],
     furtherPermissions(context, [...exits, ...withheld], permissions),
     hasOthers && options.fields,

@@ -4,7 +4,7 @@ import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { button, card, empty, forAdmins, hint, liveList } from "./panel.js";
 import { addForm, editRecord } from "./record_form.js";
-import { removeRecord } from "./records.js";
+import { removeButton } from "./records.js";
 import { editServiceButton } from "./services.js";
 import { h } from "./words.js";
 
@@ -70,6 +70,6 @@ function buttons(context, { record, name, target }) {
     : button("Edit…", () => editRecord(context, record));
   // The dot marks a full name: the forwarded domain `lan` is not the label `lan`.
   const key = `${record.name}.`;
-  const remove = () => removeRecord(context, key, name, `Members will no longer resolve it through ${target}.`);
-  return h("div", { class: "beside for-admins" }, edit, button("Remove…", remove, "danger"));
+  const remove = removeButton(context, "Remove…", key, name, `Members will no longer resolve it through ${target}.`);
+  return h("div", { class: "beside for-admins" }, edit, remove);
 }

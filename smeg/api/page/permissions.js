@@ -9,6 +9,7 @@ import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { showCommand } from "./other_machine.js";
 import { button, hint } from "./panel.js";
+import { strandedRecords } from "./records.js";
 import { lossesOf } from "./users.js";
 import { errorText, h } from "./words.js";
 
@@ -54,10 +55,16 @@ export function furtherPermissions(context, offers, permissions) {
   ];
 }
 
+// Sentences on who and what depends on the permissions {exit, prefixes} of a member.
+export async function revocationLosses(client, world, row, { exit = false, prefixes = [] }) {
+  const stranded = prefixes.length ? await strandedRecords(client, row.mesh, { node: row.node, prefixes }) : [];
+  return [...(await lossesOf(client, world, row, { exit, prefixes })), ...stranded];
+}
+
 function revokeButton(context, permission) {
   const { client, world } = context;
   const { node, meshId } = permission;
-  const ask = () => lossesOf(client, world, world.nodes.get(node).rows.get(meshId), revocationOf(permission));
+  const ask = () => revocationLosses(client, world, world.nodes.get(node).rows.get(meshId), revocationOf(permission));
   return requestButton("Revoke…", ask, (losses) => revoke(context, permission, losses), "danger for-admins");
 }
 

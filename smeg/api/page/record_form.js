@@ -2,7 +2,7 @@
 
 import { choice, close, field, form, open, setOptions } from "./dialog.js";
 import { readable } from "./names.js";
-import { memberOptions, putOrAsk, recordPath, warningsOf } from "./records.js";
+import { memberOptions, previewName, putOrAsk, recordPath, warningsOf } from "./records.js";
 import { h } from "./words.js";
 
 const TYPES = Object.entries({
@@ -18,13 +18,19 @@ export function addForm({ client, world, mesh, changed }) {
   const name = field("Name", nameInput("wiki"), "A short name, or a full one such as *.lab.example.org.");
   const domain = field("Domain", nameInput("office.lan"));
   const target = targetFields(world, mesh, TYPES, {}, (type) => (type === "split" ? domain : name));
-  const element = form(target.fields, "Add", (values) =>
-    putOrAsk(client, pathOf(mesh, values.type, values.name), bodyOf(values), (answer) => {
+  const add = (values, typed) =>
+    putOrAsk(client, pathOf(mesh, values.type, typed), bodyOf(values), (answer) => {
       element.reset();
       target.adapt();
       changed(outcome(answer));
-    }),
-  );
+    });
+  const element = form(target.fields, "Add", async (values) => {
+    const { name, meant } = values.type === "split" ? {} : await previewName(client, mesh.id, values.name);
+    if (!meant) return add(values, values.name);
+    const names = choice("name", [meant, name].map((one) => [one, readable(one)]));
+    const note = `${readable(name)} is outside the mesh's zone, so each machine would have to accept it.`;
+    open(`Did you mean ${readable(meant)}?`, [field("Name", names, note)], "Add", (chosen) => add(values, chosen.name));
+  });
   return { element, refresh: target.refresh };
 }
 
@@ -34,8 +40,9 @@ export function editRecord({ client, world, mesh, changed }, record) {
   const target = targetFields(world, mesh, types, valuesOf(record));
   open(`Edit ${readable(record.name)}`, target.fields, "Save", async (values) => {
     const { names } = await client.get(`/meshes/${mesh.id}/names`);
-    if (names.some(({ name, served_by: providers }) => name === record.name && providers.length))
-      throw new Error(`${readable(record.name)} has become a service meanwhile.`);
+    const present = names.find(({ name }) => name === record.name);
+    if (!present) throw new Error(`${readable(record.name)} was removed meanwhile.`);
+    if (present.served_by.length) throw new Error(`${readable(record.name)} has become a service meanwhile.`);
     const path = pathOf(mesh, values.type, `${record.name}.`);
     const answer = await client.request("PUT", path, { ...bodyOf(values), replace: true });
     close();
@@ -48,7 +55,7 @@ const pathOf = (mesh, type, name) => recordPath(mesh.id, type === "split" ? "for
 const bodyOf = ({ target, second, site }) => ({ target, site: site || null, ...(second && { second }) });
 
 function valuesOf({ forwarded, node, target, servers, site }) {
-  if (forwarded) return { type: "split", server: servers[0], second: servers[1], site };
+  if (forwarded) return { type: "split", server: servers[0], second: servers[1], site, node };
   return node ? { type: "machine", node } : { type: "host", address: target, site };
 }
 
@@ -79,6 +86,10 @@ function targetFields(world, mesh, types, values, nameField = () => []) {
       site("The site whose addresses the server returns."),
     ],
   };
+  // The site of an address was found for it, and would be wrong for one at another site.
+  const forgetSite = () => (chosen.querySelector("[name=site]").value = "");
+  if (values.site && !values.node)
+    for (const one of [address, server]) one.addEventListener("input", forgetSite, { once: true });
   const type = choice("type", types, values.type);
   const chosen = h("div", { class: "stack" });
   const adapt = () => chosen.replaceChildren(...[nameField(type.value), fieldsOf[type.value]].flat());

@@ -5,7 +5,7 @@ import { requireDelivered } from "./client.js";
 import { choice, close, field, meshField, open } from "./dialog.js";
 import { fieldError } from "./form_errors.js";
 import { comparable, readable } from "./names.js";
-import { lossesOf } from "./users.js";
+import { revocationLosses } from "./permissions.js";
 import { errorText, h, splitWords } from "./words.js";
 import { ordinaryTags } from "./world.js";
 
@@ -88,24 +88,27 @@ export function rights(client, world, node, changed) {
     checkRemovable(node.rows.get(chosenMesh()), removed);
     const revocation = JSON.stringify([chosenMesh(), others]);
     if (values.how === "revocations" && revocation !== warnedOf) {
-      const losses = await lossesOf(client, world, world.nodes.get(node.id).rows.get(chosenMesh()), others);
+      const losses = await revocationLosses(client, world, world.nodes.get(node.id).rows.get(chosenMesh()), others);
       warnedOf = revocation;
       if (losses.length) throw Object.assign(new Error(losses.join(" ")), { hint: "Press Save again to revoke it." });
     }
     const before = node.rows.get(chosenMesh());
-    const tagsAdded = added.length && (await change("grants", { tags: added }));
-    let tags = tagsAdded ? tagsAdded.tags : null;
-    const revoked = removed.length && (await change("revocations", { tags: removed }));
-    if (revoked && !revoked.changed && !added.length && !hasOthers)
+    // All that was typed goes into one request, so that a mistake in it changes nothing.
+    const isGrant = values.how === "grants";
+    const whole = { ...others, ...(values.role && { role: values.role }), tags: isGrant ? added : removed };
+    const answer = (hasOthers || whole.tags.length) && (await change(values.how, whole));
+    const untagged = isGrant && removed.length && (await change("revocations", { tags: removed }));
+    requireDelivered(answer, untagged);
+    const last = untagged || answer;
+    if (!last.changed && !added.length && !hasOthers)
       throw fieldError("tags", `${node.name} has no tag ${removed.join(" or ")}`);
-    if (revoked) ({ tags } = revoked);
-    if (tags && values.how === "grants") tags = [...new Set([...typed, ...tags].map(lowered))];
-    const granted = hasOthers && (await change(values.how, values.role ? { ...others, role: values.role } : others));
-    requireDelivered(tagsAdded, revoked, granted);
-    if (granted && !revoked && values.how === "revocations") checkRevoked(node.name, before.rights, granted, others);
+    if (!isGrant && !removed.length) checkRevoked(node.name, before.rights, answer, others);
+    let tags = added.length || removed.length ? last.tags : null;
+    if (tags && isGrant) tags = [...new Set([...typed, ...tags].map(lowered))];
+    const granted = hasOthers && answer;
     close();
     const warnings = (granted?.warnings ?? []).map((warning) => `Warning: ${errorText(warning)}`);
     const outcome = [tags && tagWords(node.name, ordinaryTags(tags)), granted && rightWords(node.name, granted)];
-    changed([...outcome.filter(Boolean), ...cancellations(revoked, granted), ...warnings].join(". "));
+    changed([...outcome.filter(Boolean), ...cancellations(answer, untagged), ...warnings].join(". "));
   });
 }

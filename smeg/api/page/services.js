@@ -4,7 +4,7 @@ import { choice, close, field, form, meshField, open, requestButton, setOptions 
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { button, card, empty, forAdmins, hint, liveList } from "./panel.js";
-import { memberOptions, putOrAsk, recordPath, removeRecord, warningsOf } from "./records.js";
+import { memberOptions, putOrAsk, recordPath, removeButton, warningsOf } from "./records.js";
 import { capitalized, h, splitWords } from "./words.js";
 
 const ABOUT = "Several members serve one name and address, each while its health check passes.";
@@ -91,14 +91,16 @@ function addForm({ client, world, changed }) {
   return { element, refresh };
 }
 
+async function findService(client, meshName, address) {
+  const { service_addresses: services } = await client.get("/shares");
+  const service = services.find((one) => one.address === address && one.mesh === meshName);
+  if (!service) throw new Error("This service no longer exists.");
+  return service;
+}
+
 // The button for a service in the list of DNS records, which knows only its address.
 export function editServiceButton(context, address) {
-  const find = async () => {
-    const { service_addresses: services } = await context.client.get("/shares");
-    const service = services.find((one) => one.address === address && one.mesh === context.mesh.name);
-    if (!service) throw new Error("This service no longer exists.");
-    return service;
-  };
+  const find = () => findService(context.client, context.mesh.name, address);
   return requestButton("Edit…", find, (service) => editService(context, service));
 }
 
@@ -110,9 +112,10 @@ function editService(context, service) {
   const before = options.read();
   const name = readable(service.name);
   const consequence = `Members will no longer reach it at ${service.address}.`;
-  const remove = () => removeRecord({ ...context, mesh }, service.name, name, consequence);
-  const fields = [options.fields, h("p", { class: "beside" }, button("Remove the service…", remove, "danger"))];
+  const remove = removeButton({ ...context, mesh }, "Remove the service…", service.name, name, consequence);
+  const fields = [options.fields, h("p", { class: "beside" }, remove)];
   open(`Edit the service ${name}`, fields, "Save", async () => {
+    await findService(client, service.mesh, service.address);
     // The daemon keeps what is not sent, and so what another admin has changed meanwhile.
     const isEdited = ([key, value]) => JSON.stringify(value) !== JSON.stringify(before[key]);
     const edits = Object.fromEntries(Object.entries(options.read()).filter(isEdited));

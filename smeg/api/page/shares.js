@@ -4,24 +4,23 @@ import { close, field, form, open, requestButton } from "./dialog.js";
 import { table } from "./lookups.js";
 import { allowAndShowCommand, machineField } from "./other_machine.js";
 import { card, empty, hint, liveList } from "./panel.js";
+import { strandedRecords } from "./records.js";
 import { serviceCards } from "./services.js";
 import { furtherPermissions, stopButton, subnetPermissions } from "./permissions.js";
 import { ownSubnetLosses } from "./users.js";
-import { capitalized, h, stateWord } from "./words.js";
+import { capitalized, commands, errorText, h, stateWord } from "./words.js";
 
 const ABOUT = "A subnet router connects the mesh to a LAN whose machines do not run smegmesh.";
 
 const COLUMNS = Object.entries({
   network: "Subnet",
   range: "Mapped to",
+  real: "Real addresses",
   name: "Router",
   site: "Site",
   mesh: "Mesh",
   state: "Status",
 });
-
-// The largest private IPv4 network has this prefix length. A shorter prefix takes in much of the internet.
-const SHORTEST_LAN_PREFIX = 8;
 
 export function shareCards(context) {
   const list = liveList(([answer, permissions]) => shareList(context, answer, permissions));
@@ -45,8 +44,12 @@ export function shareCards(context) {
 function shareList(context, { shares, withheld }, permissions) {
   const stop = (share) => (share.isOwn ? unshareButton(context, share) : stopButton(context, share, permissions));
   const status = (row) => (row.impairment ? "last resort" : stateWord(row.state));
-  const inWords = (rows) => rows.map((row) => ({ ...row, isOwn: row.state === "self", state: status(row) }));
-  const columns = COLUMNS.filter(([name]) => shares.some((row) => row[name]));
+  const contested = shares.filter((row) => row.site !== row.first_site).map((row) => row.network);
+  const leads = (row) => (row.site === row.first_site ? "lead here" : `lead to ${row.first_site}`);
+  const real = (row) => (contested.includes(row.network) ? leads(row) : "");
+  const inWords = (rows) =>
+    rows.map((row) => ({ ...row, isOwn: row.state === "self", state: status(row), real: real(row) }));
+  const columns = COLUMNS.filter(([name]) => inWords(shares).some((row) => row[name]));
   return [
     shares.length ? table(inWords(shares), columns, stop) : empty("No subnet is shared."),
     ...shares
@@ -61,11 +64,20 @@ function shareList(context, { shares, withheld }, permissions) {
 }
 
 function unshareButton({ client, world, changed }, { network }) {
+  const preview = async () => {
+    const stranded = await Promise.all(world.ownRows.map((row) => strandedRecords(client, row.mesh, { network })));
+    return [...(await ownSubnetLosses(client, world, network)), ...stranded.flat()];
+  };
+  const send = async () => {
+    await client.request("DELETE", `/shares?network=${encodeURIComponent(network)}`);
+    close();
+    changed(`${network} is no longer shared`);
+  };
   const ask = (losses) => {
     const text = losses.join(" ") || `${network} is not advertised now.`;
-    askToUnshare(client, network, `Stop sharing ${network}?`, [text], changed);
+    open(`Stop sharing ${network}?`, [h("p", {}, text)], "Stop sharing", send, true);
   };
-  return requestButton("Stop sharing…", () => ownSubnetLosses(client, world, network), ask, "danger");
+  return requestButton("Stop sharing…", preview, ask, "danger");
 }
 
 function shareForm({ client, world, changed }) {
@@ -100,60 +112,32 @@ function shareForm({ client, world, changed }) {
       ),
     ),
   ];
-  const share = async (values) => {
-    const [network, range, site] = [values.network, values.as, values.site].map((text) => text.trim() || null);
-    const bothWays = values.both_ways === "on";
-    const other = machine.other();
-    if (other) {
-      const words = ["share", network, range && ["--as", range], site && ["--site", site], bothWays && "--both-ways"];
-      const rights = { prefixes: [network, range].filter(Boolean) };
-      return allowAndShowCommand(client, other, rights, `share ${network}`, words.flat().filter(Boolean));
-    }
-    const body = { network, as: range, site, both_ways: bothWays };
+  const shareHere = async (body) => {
     const { problems, warnings, router_routes: routes } = await client.request("PUT", "/shares", body);
     const needed = routes.map(({ to, via }) => `. Its router needs the route ${to} via ${via || world.ownName}`);
-    const done = warnings.length ? `${world.ownName} shares ${network}` : `Members can now reach ${network}`;
+    const done = warnings.length
+      ? `${world.ownName} shares ${body.network}, but ${warnings.map(({ message }) => message).join("; ")}`
+      : `Members can now reach ${body.network}`;
+    close();
     element.reset();
     changed(problems.length ? `Saved, but ${problems[0].message}` : `${done}${needed.join("")}`);
-    if (warnings.length) offerToUnshare(client, network, warnings, changed);
   };
-  const element = form(fields, "Share", (values) => {
-    const network = values.network.trim();
-    const isHuge = parseInt(network.split("/")[1], 10) < SHORTEST_LAN_PREFIX;
-    if (!isHuge) return share(values);
-    askBeforeSharing(network, machine.other()?.name ?? world.ownName, () => share(values));
+  const shareThere = (other, { network, as: range, site, both_ways: bothWays }) => {
+    const words = ["share", network, range && ["--as", range], site && ["--site", site], bothWays && "--both-ways"];
+    const rights = { prefixes: [network, range].filter(Boolean) };
+    return allowAndShowCommand(client, other, rights, `share ${network}`, words.flat().filter(Boolean));
+  };
+  const element = form(fields, "Share", async (values) => {
+    const other = machine.other();
+    const typed = { network: values.network, as: values.as.trim(), site: values.site.trim() };
+    const query = Object.entries({ ...typed, mesh: other?.mesh, node: other?.node }).filter(([, value]) => value);
+    const { network, range, warnings } = await client.get(`/shares/preview?${new URLSearchParams(query)}`);
+    const body = { network, as: range || null, site: typed.site || null, both_ways: values.both_ways === "on" };
+    const share = () => (other ? shareThere(other, body) : shareHere(body));
+    if (!warnings.length) return share();
+    const paragraphs = warnings.map((warning) => h("p", {}, commands(capitalized(errorText(warning)))));
+    const name = other?.name ?? world.ownName;
+    open(`Is ${name} the right machine to share ${network}?`, paragraphs, "Share anyway", share, true);
   });
   return { element, refresh: machine.refresh };
-}
-
-function askBeforeSharing(network, name, share) {
-  const fields = [
-    h("p", {}, `${network} is far larger than a LAN. ${name} could claim any address in it, and read that traffic.`),
-    hint("For internet access, add an exit node instead. Each machine then chooses whether to use it."),
-  ];
-  const send = async (values, question) => {
-    await share();
-    // Sharing may have opened another dialog.
-    if (question.isConnected) close();
-  };
-  open(`Let ${name} share ${network}?`, fields, "Share anyway", send, true);
-}
-
-function offerToUnshare(client, network, warnings, changed) {
-  const paragraphs = warnings.map(({ message }) => `${capitalized(message)}.`);
-  askToUnshare(client, network, `Is this the right machine to share ${network}?`, paragraphs, changed);
-}
-
-function askToUnshare(client, network, title, paragraphs, changed) {
-  open(
-    title,
-    paragraphs.map((text) => h("p", {}, text)),
-    "Stop sharing",
-    async () => {
-      await client.request("DELETE", `/shares?network=${encodeURIComponent(network)}`);
-      close();
-      changed(`${network} is no longer shared`);
-    },
-    true,
-  );
 }

@@ -63,6 +63,8 @@ def _show_exits(result: ExitList) -> None:
             clashes[row["mesh"]] = row["ipv4_clash"]
             use = "in use for IPv6"
             remark = "carries no IPv4 for this host"
+        if impairment := row.get("impairment"):
+            remark = "; ".join(filter(None, (f"only a last resort: {impairment}", remark)))
         lines.append(line(row, remark, use if row["used"] else ""))
     lines += [line(row, f"not available: {row['reason']}") for row in result["withheld"]]
     if lines:

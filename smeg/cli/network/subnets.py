@@ -5,7 +5,7 @@ A *site* names the location of a shared subnet. If sites have equal subnets, the
 """
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from ipaddress import ip_network
 
@@ -19,8 +19,9 @@ from smeg.cli.program import UNHEALTHY, report, report_with_hint, show_done, wit
 from smeg.cli.settings import CliSettings
 from smeg.client.share_warnings import SITE_HAS_LOWER_PRIORITY
 from smeg.client.sharing import SharedSubnet, share_network, shows_real_addresses
+from smeg.commands.names import STRANDED_RECORDS
 from smeg.commands.shares import SHARES, UNSHARE, ServiceAddressRow, ShareList, ShareRow
-from smeg.errors import Problem
+from smeg.errors import Problem, SmegError
 from smeg.problems.routes import CONTAINERS_BLOCKED
 
 
@@ -120,8 +121,19 @@ def _show_routes(result: SharedSubnet) -> None:
 @with_settings
 def unshare(settings: CliSettings, net: str) -> None:
     """Stop sharing NETWORK."""
+    warnings = list(_stranded_records(settings, net))
     result = settings.ask(UNSHARE({"network": net}))
+    for warning in warnings:
+        report("warning", warning)
     show_done(settings, {"unshared": net, **result}, f"members no longer reach {net} through this machine")
+
+
+def _stranded_records(settings: CliSettings, net: str) -> Iterator[str]:
+    for mesh in settings.ask(SHARES({}))["meshes"]:
+        try:
+            yield from settings.ask(STRANDED_RECORDS({"mesh": mesh["id"], "network": net}))["warnings"]
+        except SmegError as error:  # That is no reason to keep sharing.
+            yield f"cannot tell whether DNS records of {mesh['name']} point into {net}: {error.problem.message}"
 
 
 @click.command()
@@ -193,6 +205,9 @@ def _show_subnets(result: ShareList) -> None:
     for row in result["shares"]:
         if row["both_ways"]:
             report("note", f"{row['network']} at {row['name']} is shared both ways in {row['mesh']}")
+        if row["site"] != row["first_site"]:
+            leads = f"in {row['mesh']}, {row['network']} leads to the site {row['first_site']}"
+            report("note", f"{leads}, and not to {row['site']}")
         if impairment := row.get("impairment"):
             report("note", f"{row['name']} is only a last resort for {row['network']} in {row['mesh']}: {impairment}")
         if row["declined"]:

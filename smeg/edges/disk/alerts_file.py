@@ -32,6 +32,8 @@ class _Webhook(Struct):
     after: Annotated[int, Meta(ge=SHORTEST_ALERT_DELAY, le=LONGEST_ALERT_DELAY)]
     direct: bool = True
     """A file without it is from a release whose alerts always bypassed the kill switch."""
+    detected: bool | None = None
+    """Whether nobody has chosen `format`. Older releases did not store that."""
 
 
 class _Contents(Struct):
@@ -85,7 +87,15 @@ def _encode(saved: SavedAlerts) -> bytes:
     added = saved.added
     if added is not None:
         body_format = formats_to_try(added.url, added.format)[0]
-        webhook = _Webhook(added.url.secret, body_format, added.watch, added.ignore, added.after, added.direct)
+        webhook = _Webhook(
+            added.url.secret,
+            body_format,
+            added.watch,
+            added.ignore,
+            added.after,
+            added.direct,
+            added.has_automatic_format,
+        )
     services = sorted(saved.reported_services)
     contents = _Contents(webhook, dict(saved.bindings), sorted(saved.reported), saved.reported_to, services)
     for subject, outage in saved.owed.items():
@@ -112,4 +122,7 @@ def _subscription(webhook: _Webhook) -> Subscription:
         url = webhook_url(webhook.url)
     except ValueError as error:
         raise ValueError(f"its URL {error}") from None
-    return Subscription(url, webhook.format, webhook.watch, webhook.ignore, webhook.after, webhook.direct)
+    detected = webhook.detected
+    if detected is None:
+        detected = webhook.format == formats_to_try(url, None)[0]
+    return Subscription(url, webhook.format, webhook.watch, webhook.ignore, webhook.after, webhook.direct, detected)

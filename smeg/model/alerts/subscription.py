@@ -25,6 +25,12 @@ class Subscription(Struct, frozen=True):
     after: int = DEFAULT_DELAY
     direct: bool = False
     """Whether alerts bypass the kill switch."""
+    is_format_detected: bool = False
+    """Whether `format` is the result of the test, and not the user's choice."""
+
+    @property
+    def has_automatic_format(self) -> bool:
+        return self.format is None or self.is_format_detected
 
     @property
     def names(self) -> list[str]:

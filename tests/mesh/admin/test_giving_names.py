@@ -78,9 +78,13 @@ def test_servers_that_are_refused(world: AdminsWorld, arguments: dict[str, str],
 
 @pytest.mark.parametrize(
     ("name", "meant"),
-    [("git.web", "git.web.demo.smeg"), ("*.wiki", "*.wiki.demo.smeg"), ("git.demo", "git.demo.smeg"), ("a.org", None)],
-)
+    [
+        ("git.web", "git.web.demo.smeg"), ("*.wiki", "*.wiki.demo.smeg"), ("git.demo", "git.demo.smeg"),
+        ("git.tools", "git.tools.demo.smeg"), ("a.org", None), ("a.de", None), ("nas.lan", None), ("a.b.tools", None),
+    ],
+)  # fmt: skip
 def test_an_incomplete_name_gets_a_warning(world: AdminsWorld, name: str, meant: str | None) -> None:
+    assert world.hosts[0].do("check-name", name=name)["meant"] == meant
     warnings = world.hosts[0].do("add-name", name=name, target="web")["warnings"]
     assert [f"if you meant {meant}," in each for each in warnings] == ([True] if meant else [])
     world.hosts[0].do("remove-name", name=name)

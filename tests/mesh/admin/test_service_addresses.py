@@ -293,3 +293,38 @@ def test_a_record_in_place_of_a_service_is_refused_with_what_it_would_end(world:
     problem = refusal(world.hosts[0], "add-name", name="wiki", target="host3")
     assert (problem.code, problem.message) == ("name-taken", "wiki.demo.smeg is already a service")
     assert "--replace, which ends its failover" in problem.hint
+
+
+@pytest.mark.parametrize("edit", [{"ports": ["81"]}, {"providers": ["host2"]}, {"check": "none"}])
+def test_a_change_of_a_service_that_is_gone_says_so(world: AdminsWorld, edit: dict) -> None:
+    problem = refusal(world.hosts[0], "add-service-address", name="gone", replace=True, **edit)
+    assert problem.message == "there is no service gone to change"
+
+
+def test_the_records_that_lose_their_target_are_named_before_and_after() -> None:
+    admin, router, spare = AdminsWorld(2, hosts=3, admins=1).hosts
+    route_subnet(router, "office")
+    address = serve(admin, "shop", router.name, ports=UNCHECKED)["address"]
+    admin.do("add-name", name="store", target=address)
+    admin.do("add-name", name="printer", target=str(LAN[20]))
+    admin.do("forward-domain", domain="office.lan", target=admin.name, second=str(LAN[1]))
+    admin.world.run(3.0)
+
+    def stranded(prefix: str) -> list[str]:
+        return admin.do("stranded-records", node=router.name, prefixes=[prefix])["warnings"]
+
+    in_subnet = [f"these DNS records point into {LAN}, and lose that target: office.lan, printer"]
+    assert [stranded(each) for each in (str(LAN), "::/0", "172.16.0.0/12")] == [in_subnet, in_subnet, []]
+    assert router.do("stranded-records", network=str(LAN))["warnings"] == in_subnet
+
+    at_service = ["these DNS records point at the service shop, and lose that target: store"]
+    assert admin.do("check-name", name="shop")["warnings"] == at_service
+    assert remove(admin, "shop")["warnings"] == at_service
+
+    def revoke(host: Member) -> list[str]:
+        warnings = admin.do("grant", node=host.name, prefixes=[str(LAN)], revoke=True)["warnings"]
+        admin.world.run(3.0)
+        return [each["message"] for each in warnings]
+
+    route_subnet(spare, "office")
+    assert (revoke(spare), revoke(router)) == ([], in_subnet)

@@ -7,7 +7,7 @@ It withholds the default route while it cannot forward traffic. In the JSON, `or
 
 from collections.abc import Collection, Iterator, Mapping
 
-from actors.control.reports.routes.withheld_offers import withheld_routes
+from actors.control.reports.routes.withheld_offers import last_resort_reasons, withheld_routes
 from actors.control.reports.shared.mesh_view import MeshView
 from smeg.acl.denied_exits import denied_exits
 from smeg.commands.exits import ExitList, ExitRow, WithheldExit
@@ -102,6 +102,7 @@ def exits_in_use(view: MeshView) -> set[NodeKey]:
 
 def _exit_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow]:
     used = exits_in_use(view)
+    impairments = last_resort_reasons(view)
     denied = denied_exits(view.facts, own)
     for key in chains:
         if key != own and advertises_exit(view, key):
@@ -112,6 +113,7 @@ def _exit_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow
                 "ipv4": ipv4.LABEL in view.facts.annexes[key],
                 **view.ipv4_conflict,
                 "uses": _upstreams_of(key, chains),
+                "impairment": impairments.get((key, DEFAULT_ROUTE), ""),
             }
 
 
