@@ -226,7 +226,7 @@ def test_a_share_that_displaces_another_asks_first(browser: Browser, daemon: Can
         press(page, "Share from paris-1")
         page.locator("dialog").get_by_text(f"This takes {office} out of 192.168.0.0/16 of rome").wait_for()
         press(page, "Cancel")
-        assert "share" not in [command for command, _ in daemon.asked]
+        assert "share" not in [each.name for each in daemon.asked]
 
 
 @pytest.mark.long
