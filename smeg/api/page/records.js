@@ -38,7 +38,8 @@ export async function putOrAsk(client, path, body, done) {
     await put({});
   } catch (error) {
     if (!error.fields?.replace) throw error;
-    open("Replace it?", [h("p", {}, `${error.message}.`)], "Replace", () => put({ replace: true }), true);
+    const reason = h("p", {}, `${error.fields.replace}.`);
+    open("Replace it?", [reason], "Replace", () => put({ replace: true }), true);
   }
 }
 
