@@ -274,8 +274,8 @@ def test_a_device_is_added_and_then_changed_in_its_details(
         lines = page.get_by_role("textbox", name="Configuration", exact=True).input_value().splitlines()
         assert {"MTU = 1300", "Endpoint = 203.0.113.7:443"} <= set(lines)
         press(page, "Close")
-        # The row with the former key stays until the next refresh.
-        finds(page, ada.ask("list-devices", mesh="home")["devices"][0]["address"], "Jürgens-Handy")
+        address = ada.ask("list-devices", mesh="home")["devices"][0]["address"]
+        page.locator("#detail").get_by_text(address).first.wait_for()
         act("Remove…", "never connected")
         press(page, "Remove")
         wait_for("it is removed", lambda: not ada.ask("list-devices", mesh="home")["devices"], 10)

@@ -197,5 +197,5 @@ def test_a_change_that_no_member_has_confirmed_is_not_shown_as_done(browser, hom
         page.get_by_role("button", name="Tags and permissions…").click()
         page.locator("dialog input[name=tags]").fill("")
         press(page, "Save")
-        page.get_by_role("dialog").get_by_text("saved, but not yet in force").wait_for()
+        page.get_by_role("dialog").get_by_text("saved here, but not yet in force").wait_for()
         assert page.locator("#toasts p").count() == 0
