@@ -486,7 +486,7 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         # It asks before a machine loses access.
         rules_text(page).fill(RIGHT_RULES)
         press(page, "Apply")
-        page.get_by_role("dialog").get_by_text("cy will lose everything on all").wait_for()
+        page.get_by_role("dialog").get_by_text("will lose everything on ada").wait_for()
         assert rules() is None
         page.get_by_role("dialog").get_by_label("Roll back after").check()
         press(page, "Apply")
