@@ -22,7 +22,7 @@ MAX_KEPT_BYTES = 16 * 1024 * 1024
 _MIN_COMPRESSED_BYTES = 200
 _WITHOUT_SECRETS = re.compile(
     r"/api/v2/(status|routes|events|shares|exits"
-    r"|meshes/[^/]+/(members|members/[^/]+/report|owners|admins|names|history|rules))"
+    r"|meshes/[^/]+/(members|members/[^/]+/report|reports|owners|admins|names|history|rules))"
 )
 
 

@@ -68,6 +68,7 @@ def test_an_admin_gets_any_members_report_and_others_only_their_own(api: Service
     report = api.get(f"{MESH}/members/d1/report?path_to=d2")
     assert (report["name"], report["answer"], report["path"]["to"]["name"]) == ("d1", "answered", "d2")
     assert api.get(f"{MESH}/members/d1/allowed?destination=d2&port=22")["access"]["from"] == "d1"
+    assert {each["answer"] for each in api.get(f"{MESH}/reports")["members"]} == {"answered"}
     assert second.get(f"{MESH}/members/d1/report")["answer"] == "answered"
     assert second.refuses("GET", f"{MESH}/members/d2/report")[0] == 409
     assert api.refuses("GET", f"{MESH}/members/nobody/report") == (404, "unknown-node")

@@ -30,11 +30,22 @@ export class Answers {
 
   // The last answer, if any. If it is older than `maxAge` seconds, the question is sent again.
   recent(path, maxAge, options) {
+    if (this.isDue(path, maxAge)) this.ask(path, options);
+    return this.last(path);
+  }
+
+  isDue(path, maxAge) {
     const last = this.last(path);
     const isOutage = last?.error && (!last.error.status || last.error.status >= 500);
     const limit = isOutage ? Math.min(maxAge, RETRY_AFTER) : maxAge;
-    if (!last || Date.now() / 1000 - last.at > limit) this.ask(path, options);
-    return last;
+    return !last || Date.now() / 1000 - last.at > limit;
+  }
+
+  // Asks one question in place of many. `parts` has their paths, each with a function that picks its value.
+  async askTogether(path, parts) {
+    if (this.isPending(path)) return;
+    const { value, error, at } = await this.ask(path, { inBackground: true });
+    for (const [part, pick] of parts) this.#last.set(part, error ? { error, at } : { value: pick(value), at });
   }
 
   // Resolves to the next answer, and never rejects.

@@ -4,7 +4,7 @@
 // The API token is kept for this browser tab only. The token that a link was exchanged for is kept until it ends,
 // because it works only from this machine's address in the mesh.
 
-import { baseOf, wholeAnswer } from "./deltas.js";
+import { baseOf, storeBases, wholeAnswer } from "./deltas.js";
 import { errorText, sleep } from "./words.js";
 import { idempotencyKey, markAnswered } from "./repeats.js";
 
@@ -22,6 +22,10 @@ const TOO_MANY_REQUESTS = 429;
 export const RETRY_DELAY = 2000; // milliseconds
 
 let isSignedOut = false;
+
+const storedToken = () => sessionStorage.getItem(KEY) ?? localStorage.getItem(KEY);
+
+addEventListener("pagehide", () => !isSignedOut && storedToken() && storeBases());
 
 // A browser does not say why a request has failed.
 export const NO_CONNECTION = {
@@ -74,7 +78,7 @@ export async function signIn(begin, ask, onfailure) {
     });
   }
 
-  const token = sessionStorage.getItem(KEY) ?? localStorage.getItem(KEY);
+  const token = storedToken();
   if (!token) return ask(reason);
   const isInvalid = ({ status }) => status === 401;
   await persist(() => begin(token), isInvalid).catch(() => {

@@ -1,6 +1,19 @@
 // Keeps the last answer of each path, so that the API only has to send what has changed. See smeg/api/deltas.py.
 
-const bases = new Map(); // by path: {id, text}; as text, because callers may change their answers
+const KEY = "smegmesh-answers";
+
+// By path: {id, text}. They are text, because callers may change their answers.
+const bases = new Map(JSON.parse(sessionStorage.getItem(KEY)));
+sessionStorage.removeItem(KEY);
+
+// Hands the answers to the next page in this tab.
+export function storeBases() {
+  try {
+    sessionStorage.setItem(KEY, JSON.stringify([...bases]));
+  } catch {
+    // Those of a large mesh exceed the quota. They are then fetched whole.
+  }
+}
 
 export const baseOf = (path) => bases.get(path) ?? { id: "none" };
 
