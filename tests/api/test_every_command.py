@@ -53,7 +53,7 @@ ELSEWHERE = {
     "grant --reach": "the operation grant_reach",
     "revoke --reach": "the operation revoke_reach",
     "status --on": "the operation member_report",
-    "status --all": "the client asks each member",
+    "status --all": "the operation member_reports",
     "status --tag": "the client asks each member",
     "why --on": "the operation member_allowed",
     "--json": "the API always answers JSON",

@@ -1,9 +1,10 @@
 """Measures the bytes that Chromium and smeg-api exchange, with the HTTP headers of both directions.
 
 The daemon has prepared answers, in which every member's counters, ages and round-trip time change at each refresh. The
-browser's clock is moved on, so that ten minutes pass quickly.
+browser's clock is moved on, so that five minutes pass quickly.
 """
 
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -11,13 +12,16 @@ from typing import Any
 from unittest.mock import patch
 
 from smeg.api.serving import Connection
+from smeg.commands.devices import ASK_PEER
+from smeg.commands.member_report import MEMBER_REPORT
 from tests.api.api_service import api_service
 from tests.api.canned_meshes import team
 from tests.conftest import CHROMIUM
 from tests.helpers.canned_daemon import Answer, CannedDaemon, canned_daemon
 
 REFRESH_SECONDS = 5
-REFRESHES = 120
+REFRESHES = 61
+"""A little more than the five minutes after which the members are asked for their problems again."""
 INSTRUMENTS = """{
   const plain = fetch;
   window.unanswered = 0;
@@ -74,12 +78,18 @@ def measure(members: int) -> Iterator[tuple[str, str]]:
                     return
             raise TimeoutError("the page's requests do not end")
 
-        for load in ("first", "second"):
+        def load() -> str:
             page.goto("about:blank")
             sizes.clear()
             page.goto(f"{api.url}/#token={api.token}")
+            page.get_by_text(re.compile(r"\d\d healthy")).wait_for()
             settle()
-            yield f"the {load} load", f"{sum(sizes) / 1e3:.1f} kB"
+            return f"{sum(sizes) / 1e3:.1f} kB"
+
+        yield "the first load", load()
+        yield "a second load", load()
+        page.add_init_script("sessionStorage.clear()")
+        yield "a second load in a new tab", load()
 
         sizes.clear()
         for _ in range(REFRESHES):
@@ -97,6 +107,11 @@ def _serve_busy_mesh(daemon: CannedDaemon, members: int) -> None:
     for row in chance.choices(rows, k=200):
         mesh.happened(chance.choice(("back", "pruned")), "home", row["name"])
     mesh.serve(daemon)
+    by_id = {row["node"]: row for row in rows}
+    daemon.answers["show"] = lambda said: {"mesh": {"name": "home", "id": said["mesh"]}, "member": by_id[said["name"]]}
+    healthy: dict[str, Any] = {"problems": [], "notes": [], "exits": [], "path": None}
+    daemon.answers[MEMBER_REPORT.name] = healthy
+    daemon.answers[ASK_PEER.name] = {"result": healthy}
     with_new_counters = daemon.answers["members"]
     assert callable(with_new_counters)
 
