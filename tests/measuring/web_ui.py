@@ -87,9 +87,9 @@ def measure(members: int) -> Iterator[tuple[str, str]]:
             return f"{sum(sizes) / 1e3:.1f} kB"
 
         yield "the first load", load()
-        yield "a second load", load()
+        yield "a reload", load()
         page.add_init_script("sessionStorage.clear()")
-        yield "a second load in a new tab", load()
+        yield "a load in a new tab", load()
 
         sizes.clear()
         for _ in range(REFRESHES):

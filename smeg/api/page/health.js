@@ -5,6 +5,7 @@ import { MAX_ASKED_UNBIDDEN, obstacle, reportPath, silence, since } from "./ques
 import { byId, commands, count, h } from "./words.js";
 
 const AGE_PER_MEMBER = 3; // seconds; so the page sends as many questions an hour in a mesh of any size
+const MAX_ASKED_SINGLY = 8; // Single requests cost more, but a silent member does not delay the others.
 const MAX_AGE_CHOSEN = 10; // seconds after which the member whose details are shown is asked again
 
 const memberRows = (world) => world.members.flatMap((node) => [...node.rows.values()]);
@@ -13,12 +14,24 @@ const memberRows = (world) => world.members.flatMap((node) => [...node.rows.valu
 export function followHealth(world) {
   const isUnbidden = world.members.length <= MAX_ASKED_UNBIDDEN && !document.hidden;
   const maxAge = AGE_PER_MEMBER * world.members.length;
+  const together = isUnbidden ? world.meshes.filter(({ id }) => askTogether(world, id, maxAge)) : [];
   for (const row of memberRows(world)) {
     if (row.self || obstacle(world, row)) world.answers.forget(reportPath(row));
-    else if (isUnbidden) world.answers.recent(reportPath(row), maxAge, { inBackground: true });
+    else if (isUnbidden && !together.some(({ id }) => id === row.mesh))
+      world.answers.recent(reportPath(row), maxAge, { inBackground: true });
     row.problems = row.self ? world.status.problems : world.answers.last(reportPath(row))?.value?.problems;
     if (row.problems?.length) world.nodes.get(row.node).marks.add("unhealthy");
   }
+}
+
+// If many reports of a mesh are due, asks for them in one request, and returns true.
+function askTogether(world, mesh, maxAge) {
+  const rows = world.members.flatMap((node) => node.rows.get(mesh) ?? []);
+  const due = rows.filter((row) => !row.self && !obstacle(world, row) && world.answers.isDue(reportPath(row), maxAge));
+  if (due.length <= MAX_ASKED_SINGLY) return false;
+  const pick = (row) => (all) => all.members.find(({ node }) => node === row.node) ?? { answer: "offline" };
+  world.answers.askTogether(`/meshes/${mesh}/reports`, new Map(due.map((row) => [reportPath(row), pick(row)])));
+  return true;
 }
 
 // The line above the table, which counts as `status --all` does. A member of two meshes counts twice, as in the table.
