@@ -11,7 +11,7 @@ from tests.api.canned_meshes import team
 from tests.api.pages import choose, open_tab, opened, press, row, until
 from tests.helpers.canned_daemon import canned_daemon
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 REFRESH = "document.dispatchEvent(new Event('visibilitychange'))"
 

@@ -18,7 +18,7 @@ const DURATIONS = [
 ];
 const MAX_DAYS = 3650;
 const PERMANENT = ["never", "No expiry"];
-const NOT_GIVEN = ["", "Default: no expiry, or a guest's present one"];
+const NOT_GIVEN = ["", "Permanent, or a guest's expiry"];
 const OWNER_HINT = "The person's name, such as carol.";
 const DEPARTED = ["left", "lapsed", "unserved", "removed"];
 
