@@ -127,7 +127,12 @@ def test_the_settings_say_that_the_recovery_code_is_not_saved(page):
 
 def test_a_button_replaces_the_command_of_a_hint(page):
     problem = with_action({"code": "exit-gone", "message": "it is gone", "hint": "run `smeg-cli exit off`"})
-    page.route("**/status", lambda route: route.fulfill(json={**route.fetch().json(), "problems": [problem]}))
+
+    def with_problem(route):
+        status = route.fetch(headers=route.request.headers | {"delta-base": "none"}).json()
+        route.fulfill(json=status | {"problems": [problem]})
+
+    page.route("**/status", with_problem)
     page.reload()
     page.locator("#attention").get_by_role("button", name="Open Routes").click()
     page.locator("#tabs [aria-current]", has_text="Routes").wait_for()
