@@ -204,7 +204,7 @@ def test_a_huge_subnet_is_refused_and_permissions_end_in_routes(page, home):
     cy.does("share", lan)
     card(page, "Subnet routers").get_by_role("columnheader", name="Router").wait_for()
     press_in_row(page, lan, "Revoke…")
-    page.get_by_role("dialog").get_by_text(f"Who uses {lan} is unknown").wait_for()
+    page.get_by_role("dialog").get_by_text(f"Who uses {lan} through cy is unknown").wait_for()
     press(page, "Revoke")
     wait_for_message(page, f"cy may no longer share {lan}")
     assert prefixes() == []
@@ -229,7 +229,7 @@ def test_the_permission_of_an_exit_node_ends_in_routes_whether_it_is_used_or_not
     wait_for_value("cy has the permission", lambda: may_be_exit(cy), True, 20)
     cy.does("exit", "offer")
     press_in_row(page, "Use on ada", "Revoke…")
-    page.get_by_role("dialog").get_by_text("Who uses cy is unknown").wait_for()
+    page.get_by_role("dialog").get_by_text("Who uses internet access through cy is unknown").wait_for()
     press(page, "Revoke")
     wait_for_words(page, "smeg-cli exit offer --stop")
     assert not may_be_exit(ada)
