@@ -34,6 +34,7 @@ OWN_SYNTAX = {
     "invite", "join_mesh", "new_mesh", "old_create", "old_join", "put_alias", "put_description", "query",
     "device_add", "device_renew", "disable_device", "draft_rules", "enable_device", "extend_owner",
     "forget", "remove_admin", "rename", "revoke", "set_service", "share", "targets", "unshare", "use_none",
+    "check_rules", "diff_rules", "setup_apply", "setup_diff",
 }  # fmt: skip
 """Operations with values in a syntax of their own, such as durations. A schema cannot describe everything that is wrong
 in these."""
