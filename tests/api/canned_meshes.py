@@ -1,6 +1,7 @@
 """The answers of a daemon in meshes of any size, for tests of the programs that show them."""
 
 from base64 import b32encode, b64encode
+from collections.abc import Mapping
 from hashlib import blake2b
 from ipaddress import IPv6Address
 from math import sin
@@ -127,7 +128,7 @@ class Meshes:
         rows = [event for event in self.events if event["number"] >= first]
         return {"run": "1-1", "next": len(self.events) + 1, "missed": 0, "events": rows}
 
-    def _allowed(self, said: Row) -> Row:
+    def _allowed(self, said: Mapping[str, Any]) -> Row:
         rows = {row["address"]: row for rows in self.members.values() for row in rows}
         source, to = rows[said["source"]], rows[said["destination"]]
         return {
