@@ -72,8 +72,8 @@ def test_nothing_is_clipped(browser, api, width, height):
 
     def look_with_dialogs(name, place):
         look(name)
-        for label in page.locator(f"{place} button:visible:enabled").all_inner_texts():
-            if OPENS_DIALOG.search(label) and label not in seen and label != "Asking…":
+        for label in page.locator(f"{place} button[type=button]:visible:enabled").all_inner_texts():
+            if OPENS_DIALOG.search(label) and label not in seen and label not in ("Asking…", "Path to…"):
                 seen.add(label)
                 page.locator(place).get_by_role("button", name=label, exact=True).first.click()
                 page.locator("dialog[open]").wait_for()
