@@ -139,10 +139,10 @@ def test_a_member_that_refuses_or_is_offline_is_not_healthy_and_has_no_guessed_p
         page.locator("#path").get_by_text("the path was not checked").wait_for()
         assert "→" not in page.locator("#path").inner_text()
         page.locator("#detail").get_by_text("Unknown: nas is set not to answer admins.").wait_for()
-        page.locator("#health").get_by_text("1 not healthy, 1 unknown").wait_for()
+        page.locator("#health").get_by_text("1 not healthy, 1 refused").wait_for()
         home.laptop.stop()
         page.locator("#path").get_by_text("blocked: nas to laptop").wait_for()
-        page.locator("#health").get_by_text("Members: 1 healthy, 2 unknown").wait_for()
+        page.locator("#health").get_by_text("Members: 1 healthy, 1 offline, 1 refused").wait_for()
         assert row(page, "laptop").locator(".mark.unhealthy").count() == 0
         trace(page, "vps", "laptop")
         page.locator("#path").get_by_text("blocked: vps to laptop").wait_for()

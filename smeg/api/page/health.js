@@ -7,6 +7,7 @@ import { byId, commands, count, h } from "./words.js";
 const AGE_PER_MEMBER = 3; // seconds; so the page sends as many questions an hour in a mesh of any size
 const MAX_ASKED_SINGLY = 8; // Single requests cost more, but a silent member does not delay the others.
 const MAX_AGE_CHOSEN = 10; // seconds after which the member whose details are shown is asked again
+const FIRST_STATES = ["healthy", "not healthy", "offline"];
 
 const memberRows = (world) => world.members.flatMap((node) => [...node.rows.values()]);
 
@@ -34,18 +35,21 @@ function askTogether(world, mesh, maxAge) {
   return true;
 }
 
+// The column STATE of `status --all`, or "unknown" for a member that has not been asked.
+function stateOf(world, row) {
+  if (row.problems) return row.problems.length ? "not healthy" : "healthy";
+  if (row.state !== "alive" || row.status === "daemon-down") return "offline";
+  return world.answers.last(reportPath(row))?.value?.answer ?? "unknown";
+}
+
 // The line above the table, which counts as `status --all` does. A member of two meshes counts twice, as in the table.
 export function showHealth(world, mesh) {
   const rows = memberRows(world).filter((row) => !mesh || row.mesh === mesh);
   const paths = rows.filter((row) => !row.self && !obstacle(world, row)).map(reportPath);
   const reports = paths.map((path) => world.answers.last(path)).filter((answer) => answer?.value?.problems);
-  const known = rows.filter((row) => row.problems);
-  const troubled = known.filter((row) => row.problems.length).length;
-  const tally = [
-    [known.length - troubled, "healthy"],
-    [troubled, "not healthy"],
-    [rows.length - known.length, "unknown"],
-  ];
+  const states = rows.map((row) => stateOf(world, row));
+  const numberOf = (state) => states.filter((one) => one === state).length;
+  const tally = [...new Set([...FIRST_STATES, ...states])].map((state) => [numberOf(state), state]);
   const words = tally.filter(([number]) => number).map(([number, what]) => `${count(number)} ${what}`);
   const when = reports.length ? `, asked ${since(Math.min(...reports.map(({ at }) => at)))}` : "";
   const [summary, ask] = byId("health").children;
