@@ -16,7 +16,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS, MemberList, MemberRow
 from smeg.commands.shares import SHARES, ShareRow
 from smeg.errors import SmegError
-from smeg.util.notation import duration_text
+from smeg.util.notation import short_duration
 
 RECENT_SECONDS = 600
 """For how long a packet to the internet counts as use, if its source has not reported."""
@@ -123,7 +123,7 @@ def _carriers(exit_node: MemberRow, members: Sequence[MemberRow], reported: Mapp
 def _subnet_usage(share: ShareRow, log: _Log) -> Usage:
     users = {row["from"] for row in log.passed if _is_within(row["to"], _networks_of(share))}
     access = f"{share['network']} through {share['name']}"
-    unused = f"No connection to {access} was recorded in the last {duration_text(max(1, log.covers))}."
+    unused = f"No connection to {access} was recorded in the last {short_duration(max(1, log.covers))}."
     return _usage(share["network"], access, users, set(log.incomplete), log.gap, unused)
 
 

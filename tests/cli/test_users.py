@@ -43,7 +43,7 @@ def usages(exits, logged=(), phone_of=None, has_log=True, incomplete=(), **quest
                 return report("vps")
         if said["name"] == "member-report":
             return {"result": report(by_id[said["node"]]["name"])}
-        page = {"not_recorded": None if has_log else "off", "covers": 60, "incomplete": [], "rows": [], "more": False}
+        page = {"not_recorded": None if has_log else "off", "covers": 66, "incomplete": [], "rows": [], "more": False}
         return {"result": page}
 
     return users_of(ask, "home", "gate", **question)
@@ -84,6 +84,11 @@ def test_a_subnet_has_only_the_users_of_its_addresses(subnet, address):
         ]
     assert len(usages({}, logged, prefixes=["::/0"])) == 2
     assert usages({}, logged, prefixes=["192.168.30.0/25", "no network"]) == []
+
+
+def test_an_unused_subnet_has_the_time_that_the_log_covers():
+    (usage,) = usages({}, subnet="192.168.30.0/24")
+    assert usage["loss"].endswith("was recorded in the last 1m 6s.")
 
 
 def test_a_source_whose_connections_are_not_all_recorded_is_unknown():
