@@ -120,6 +120,12 @@ def test_a_phone_is_added_renewed_and_moved_without_losing_its_details(browser, 
             page.locator("#detail").get_by_text(address).first.wait_for()
 
 
+def test_a_warning_that_begins_with_a_name_keeps_its_spelling(page):
+    warning = {"message": "tom-phone needs a new file for this"}
+    page.evaluate("async (warning) => (await import('./access.js')).finish(() => {}, 'Changed', [warning])", warning)
+    assert page.locator("dialog .caution").inner_text() == warning["message"]
+
+
 def test_the_settings_say_that_the_recovery_code_is_not_saved(page):
     open_tab(page, "Settings")
     page.locator("#panel code", has_text="smeg-cli recovery-code home").wait_for()

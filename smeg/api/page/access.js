@@ -1,10 +1,10 @@
 // The fields for an owner and a duration, and the dialog that changes both for one machine.
 
 import { requireDelivered } from "./client.js";
-import { choice, close, field, meshField, open, setOptions } from "./dialog.js";
+import { caution, choice, close, field, meshField, open, setOptions } from "./dialog.js";
 import { comparable, readable } from "./names.js";
 import { hint } from "./panel.js";
-import { capitalized, commands, dateAndTime, errorText, h } from "./words.js";
+import { commands, dateAndTime, errorText, h } from "./words.js";
 
 export const DAY = 86400;
 export const WEEK = String(7 * DAY);
@@ -30,8 +30,7 @@ export const heldBy = (person) => [...person.machines.filter((one) => !hasDepart
 export const isGuest = ({ tags }) => tags.includes("guest");
 export const expiryWords = (ends) =>
   ends ? `${ends <= now() ? "expired" : "expires"} on ${dateAndTime(ends)}` : "is permanent";
-export const cautions = (problems = []) =>
-  problems.map((one) => h("p", { class: "caution" }, commands(capitalized(readable(errorText(one))))));
+export const cautions = (problems = []) => problems.map((one) => caution(errorText(one)));
 export const leaseNote = (name) =>
   `${name} signs in, so the sign-on service sets the expiry. It extends the access while the provider accepts ` +
   "the account, and after an expiry a new sign-in restores it. To end it, disable the account, and remove the person.";

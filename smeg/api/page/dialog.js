@@ -3,7 +3,7 @@
 import { copyText } from "./clipboard.js";
 import { clearErrors, showError } from "./form_errors.js";
 import { toast } from "./toasts.js";
-import { byId, capitalized, commands, errorText, h } from "./words.js";
+import { byId, commands, errorText, h } from "./words.js";
 
 const PATIENCE = 10000; // milliseconds for which a request keeps its dialog open
 
@@ -108,7 +108,7 @@ export async function whileSending(control, send) {
     await send();
   } catch (error) {
     // The form's change is saved, so there is nothing to correct in it.
-    if (error.code === "not-delivered") open("Not yet in force", [caution(capitalized(errorText(error)))], null);
+    if (error.code === "not-delivered") open("Not yet in force", [caution(errorText(error))], null);
     else if (container.isConnected && !container.closest("dialog:not([open])")) showError(container, error);
     else toast(errorText(error));
   } finally {

@@ -4,7 +4,7 @@ import { cancellations } from "./access.js";
 import { choice, meshField, close, closeWithout, field, open } from "./dialog.js";
 import { table } from "./lookups.js";
 import { button, hint } from "./panel.js";
-import { capitalized, errorText, h, sleep } from "./words.js";
+import { errorText, h, sleep } from "./words.js";
 
 export { rights } from "./rights.js";
 
@@ -129,7 +129,7 @@ export function adminList(client, world, mesh, { admins, root }, changed) {
   const unsaved = world.status.notes.filter(({ code }) => code === "admin-key-only-here");
   return [
     table(admins, ["name", "since", "expires"], remove),
-    ...unsaved.map((note) => hint(capitalized(errorText(note)))),
+    ...unsaved.map((note) => hint(errorText(note))),
     root ? h("p", { class: "beside" }, buttons) : hint(noRootKey(world)),
   ];
 }

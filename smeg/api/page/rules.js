@@ -19,7 +19,7 @@ import {
   mistakes,
   otherChange,
 } from "./rules_parts.js";
-import { capitalized, h, sleep } from "./words.js";
+import { h, sleep } from "./words.js";
 
 const EXAMPLE_RULE = "  - {from: all}  # allows everything, except from guests\n";
 const EXAMPLE = `# Everything that no rule allows is denied.
@@ -196,7 +196,7 @@ class Rules {
       await this.#refresh();
       const found = await this.check(text);
       if (found.mistakes.length) return close();
-      const conflict = h("p", { class: "wrong", role: "alert" }, `${capitalized(error.message)}.`);
+      const conflict = h("p", { class: "wrong", role: "alert" }, error.message);
       const warning = found.lockout ? [this.#warning(found.lockout)] : [];
       const parts = [conflict, otherChange(this.present, bare(textOf(this.present)), text), warning, changes(found, this.#chooser())];
       this.rollBack.checked ||= isTrial;
@@ -291,7 +291,7 @@ class Rules {
       if (!notice) throw error;
       if (error.code === NO_CONNECTION.code) return;
       // The dialog is closed, so it cannot show the error.
-      notice.replaceWith(h("p", { class: "wrong" }, `${capitalized(error.message)}.`));
+      notice.replaceWith(h("p", { class: "wrong" }, error.message));
       throw error;
     }
   }

@@ -2,7 +2,7 @@
 
 import { requestButton } from "./dialog.js";
 import { readable } from "./names.js";
-import { capitalized, clock, collator, commands, count, dateAndTime, h } from "./words.js";
+import { clock, collator, commands, count, dateAndTime, h } from "./words.js";
 
 const SHOWN = 40; // the most losses, gains or names in a list
 export const WITHOUT_RULES = "All traffic between members is allowed, except from guests.";
@@ -156,7 +156,8 @@ export function enforcing({ text, members, unproven = [], stale = [], lost_by: l
   });
   const notes = [
     lost.length ? `${lost.join(", ")} changed the rules concurrently. That version is not in force.` : "",
-    ...[...unproven, ...stale.map((one) => one.message)].map((sentence) => `${capitalized(sentence)}.`),
+    ...unproven,
+    ...stale.map((one) => one.message),
   ];
   return [
     h("div", { class: "bar", "aria-hidden": "true" }, bar),

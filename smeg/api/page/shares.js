@@ -8,7 +8,7 @@ import { strandedRecords } from "./records.js";
 import { serviceCards } from "./services.js";
 import { furtherPermissions, stopButton, subnetPermissions } from "./permissions.js";
 import { ownSubnetLosses } from "./users.js";
-import { capitalized, commands, errorText, h, stateWord } from "./words.js";
+import { commands, errorText, h, stateWord } from "./words.js";
 
 const ABOUT = "A subnet router connects the mesh to a LAN whose machines do not run smegmesh.";
 
@@ -135,7 +135,7 @@ function shareForm({ client, world, changed }) {
     const body = { network, as: range || null, site: typed.site || null, both_ways: values.both_ways === "on" };
     const share = () => (other ? shareThere(other, body) : shareHere(body));
     if (!warnings.length) return share();
-    const paragraphs = warnings.map((warning) => h("p", {}, commands(capitalized(errorText(warning)))));
+    const paragraphs = warnings.map((warning) => h("p", {}, commands(errorText(warning))));
     const name = other?.name ?? world.ownName;
     open(`Is ${name} the right machine to share ${network}?`, paragraphs, "Share anyway", share, true);
   });

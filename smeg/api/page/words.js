@@ -75,6 +75,7 @@ export const dateAndTime = (seconds) =>
 export const moment = (seconds) =>
   new Date(seconds * 1000).toDateString() === new Date().toDateString() ? clock(seconds) : dateAndTime(seconds);
 
+// Not for a sentence of the API, which may begin with a name.
 export const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 // Creates an element: h("button", {class: "main", onclick: f}, "text", element, …)
