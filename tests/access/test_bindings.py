@@ -82,6 +82,8 @@ def test_the_next_person_with_a_name_is_another_and_only_json_shows_ids(office):
     assert admin.open_ports(returned, [2]) == {2}
     assert "alex--person1" in admin.refuses("invite", "--owner", "alex")["hint"]
     assert "user--" not in admin.cli("owners").output
+    assert "--owner alex--person2" not in admin.cli("status").output, "an eviction may still be under way"
+    admin.world.run(61)
     assert "--owner alex--person2" in admin.cli("status").output
 
 
