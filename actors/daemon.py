@@ -44,7 +44,7 @@ from smeg.edges.system.standard_streams import OutputFiles
 from smeg.edges.underlay.http_proxy import find_proxy
 from smeg.edges.underlay.used_networks import used_ipv4
 from smeg.edges.wireguard.backends import open_backend
-from smeg.edges.wireguard.port import WireGuardPort
+from smeg.edges.wireguard.port import open_relay_port
 from smeg.edges.wireguard.underlay import Underlay
 from smeg.errors import LocalError, Problem
 from smeg.messages import Leftovers, Reload, Shutdown
@@ -88,7 +88,7 @@ def production_environment(
         ),
         open_backend=lambda spec: open_backend(config.backend, config.wireguard_program, spec),
         underlay=Underlay,
-        open_relay_port=lambda port: WireGuardPort(port, receives_probes=False),
+        open_relay_port=open_relay_port,
         optional=optional_actors(config, runtime),
         notify_ready=lambda: notify(READY),
         read_config=read_config,

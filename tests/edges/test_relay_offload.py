@@ -169,7 +169,7 @@ assert rules.set([flow]) == rules.offloaded_flows() == {flow}
 print("ready", flush=True)
 assert is_readable(proxies.descriptor, 30)
 proxies.forward_packets(0.0)
-assert unpack(sent[0])[1][1:] == [data("to proxy")] and not is_readable(wireguard, 0)
+assert unpack(sent[0])[1][1:] == [data("to proxy", 200)] and not is_readable(wireguard, 0)
 rules.close()
 for name in LOOPBACK_SYSCTLS:
     Path("/proc/sys/net", name).write_text("0")
@@ -178,6 +178,11 @@ for name in LOOPBACK_SYSCTLS:
 assert sysctls().restore_all_except(()) is None
 assert [Path("/proc/sys/net", name).read_text().strip() for name in LOOPBACK_SYSCTLS] == ["0", "0"]
 print("done", flush=True)
+"""
+WITH_SPLITTER = """
+from smeg.edges.wireguard.splitter import Splitter
+rules = RelayOffload(40000, Splitter(40000))
+rules._uses_gro = lambda link: True
 """
 READ_ONLY_SYSCTLS = """
 subprocess.run("mount --bind /proc/sys /proc/sys && mount -o remount,bind,ro /proc/sys", shell=True, check=True)
@@ -346,11 +351,15 @@ def test_a_proxys_batch_is_relayed_if_its_packets_fit_into_the_next_link(hosts: 
     listener.kill9()
 
 
-def test_the_kernel_relays_to_a_proxy_and_the_next_process_restores_the_sysctls(hosts: dict[str, Host]) -> None:
+@pytest.mark.parametrize("splits", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_the_kernel_relays_to_a_proxy_and_the_next_process_restores_the_sysctls(
+    hosts: dict[str, Host], splits: bool
+) -> None:
     near, relay = hosts["near"], hosts["relay"]
-    program = relay.start(python(PROXY + TO_PROXY, str(near.address(4))), log=relay.folder / "to proxy")
+    script = PROXY + (WITH_SPLITTER if splits else "") + TO_PROXY
+    program = relay.start(python(script, str(near.address(4))), log=relay.folder / f"to proxy {splits}")
     wait_for("the rule is loaded", lambda: "ready" in program.log.read_text(), 30)
-    packet = "0400000007000000" + b"to proxy".ljust(24).hex()
+    packet = "0400000007000000" + b"to proxy".ljust(192).hex()
     near.run(python(SENDER), input=json.dumps([(str(relay.address(4)), 5000, packet)]))
     wait_for("it arrives", lambda: "done" in program.log.read_text(), 30)
 

@@ -1,4 +1,4 @@
-"""The kernel relays packets that GRO has merged, unless they may be for different receivers.
+"""The kernel relays packets that GRO has merged. Without a splitter, it leaves those that may be for several hosts.
 
 The sender makes the batches itself (UDP_SEGMENT), so the test knows what is in each. They reach the relay as a whole,
 or one by one, to be joined by its device. They leave it one by one, as on a wire.
@@ -20,20 +20,29 @@ SIZE = 1000
 TO_FIRST, TO_SECOND, TO_RELAY = 1, 2, 3
 """Session numbers."""
 RULES = f"""
-import sys
+import select, sys, threading
 sys.path.insert(0, {str(TOP)!r})
 {PATIENT}
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard import relay_rules
 from smeg.edges.wireguard.relay_offload import RelayOffload
+from smeg.edges.wireguard.splitter import Splitter
 from smeg.model.tunnels.flow import Flow
 
-sender, *receivers = (Endpoint(host, 40000) for host in sys.argv[2:])
+sender, *receivers = (Endpoint(host, 40000) for host in sys.argv[3:])
 relay_rules.SUSPENSION_MILLISECONDS = int(sys.argv[1])
-rules = RelayOffload(40000)
+splitter = Splitter(40000) if sys.argv[2] == "True" else None
+rules = RelayOffload(40000, splitter)
+
+def deliver():
+    while select.select(splitter.descriptors, [], []):
+        splitter.deliver_leftovers()
+
+if splitter:
+    threading.Thread(target=deliver, daemon=True).start()
 for line in sys.stdin:
     flows = {{Flow(sender, session, to, {SIZE} * (session == int(line))) for session, to in enumerate(receivers, 1)}}
-    print(rules.set(flows) == flows or rules.problem, flush=True)
+    print(rules.set(flows) == flows, *[rules.problem.code] if rules.problem else [], flush=True)
 """
 """Reads the session that has the transfer."""
 ENDPOINT = """
@@ -62,10 +71,10 @@ def talk(process, line):
 
 
 class Relay:
-    def __init__(self, world, family, joins, mixed_milliseconds=600_000):
+    def __init__(self, world, family, joins, mixed_milliseconds=600_000, splits=False):
         need("nft", "ethtool")
-        hosts = {name: world.host(name) for name in ("relay", "sender", "first", "second")}
-        relay = hosts["relay"]
+        self.hosts = hosts = {name: world.host(name) for name in ("relay", "sender", "first", "second")}
+        self.host = relay = hosts["relay"]
         need_rewriting(relay)
         relay.run(["ethtool", "-K", "eth0", "tx-udp-segmentation", "off", "tx-gso-list", "off"])
         if joins:
@@ -75,7 +84,15 @@ class Relay:
         self.ends = {name: host.converse(argv) for name, host in hosts.items()}
         assert all(talk(end, []) == "[]" for end in self.ends.values())
         others = [str(host.address(family)) for host in hosts.values() if host is not relay]
-        self.rules = relay.converse([sys.executable, "-c", RULES, str(mixed_milliseconds), *others])
+        self.program = [sys.executable, "-c", RULES, str(mixed_milliseconds), str(splits), *others]
+        self.rules = relay.converse(self.program)
+        self.transfer(TO_FIRST)
+
+    def restart(self, script):
+        """End the program that has loaded the rules, and run another."""
+        self.rules.communicate()
+        python, option, _, *arguments = self.program
+        self.rules = self.host.converse([python, option, script, *arguments])
         self.transfer(TO_FIRST)
 
     def transfer(self, session):
@@ -83,6 +100,11 @@ class Relay:
 
     def reached(self, *packets):
         """The host at which all packets of a batch arrive. Each is given by its session and its size."""
+        (name,) = self.arrivals(*packets)
+        return name
+
+    def arrivals(self, *packets):
+        """How many packets of a batch arrive at each host."""
         talk(self.ends["sender"], json.dumps(packets))
         arrived = Counter()
 
@@ -91,8 +113,7 @@ class Relay:
             return arrived.total() == len(packets)
 
         wait_for("all packets arrive", all_arrived, 10)
-        (name,) = arrived
-        return name
+        return arrived
 
 
 def full(session, count):
@@ -117,7 +138,7 @@ def test_a_batch_from_a_device_that_joins_nothing_is_for_one_receiver(own_world,
 
 
 @FAMILIES
-def test_of_gro_packets_the_kernel_takes_only_those_of_a_sole_transfer(own_world, family):
+def test_without_a_splitter_the_kernel_takes_only_the_batches_of_a_sole_transfer(own_world, family):
     relay = Relay(own_world, family, joins=True)
     assert [relay.reached(*full(TO_FIRST, count)) for count in (1, 2, 40)] == ["first"] * 3
     assert relay.reached((TO_SECOND, 112)) == "second", "too short for two"
@@ -134,7 +155,87 @@ def test_of_gro_packets_the_kernel_takes_only_those_of_a_sole_transfer(own_world
     assert relay.reached(*full(TO_SECOND, 2), *full(TO_RELAY, 2)) == "relay", "it is busy with the relay itself"
 
 
+@pytest.mark.long
 def test_the_kernel_takes_a_transfer_again_when_the_other_one_has_ended(own_world):
     relay = Relay(own_world, 4, joins=True, mixed_milliseconds=100)
     assert relay.reached(*full(TO_SECOND, 2)) == "relay"
     wait_for("the kernel takes it", lambda: relay.reached(*full(TO_FIRST, 2)) == "first", 10)
+
+
+MIXED = [(TO_FIRST, SIZE), (TO_SECOND, SIZE), (TO_RELAY, SIZE)] * 5 + [(TO_RELAY, 149)]
+SORTED = {"first": 5, "second": 5, "relay": 6}
+NEXT_DAEMON = """
+import queue, select, sys, threading
+from smeg.edges.wireguard.port import open_relay_port
+from smeg.edges.wireguard.relay_offload import RelayOffload
+
+port, loads, load = open_relay_port(40000), queue.Queue(), RelayOffload.set
+RelayOffload.set = lambda *arguments: loads.put(load(*arguments))
+
+def receive():
+    while select.select(port.descriptors, [], []):
+        list(port.received())
+
+threading.Thread(target=receive, daemon=True).start()
+print(bool(input()), flush=True)
+for line in sys.stdin:
+    print(loads.get(timeout=60) and "restored", flush=True)
+"""
+CLOSE = "from smeg.edges.wireguard.relay_offload import RelayOffload; RelayOffload(40000).close()"
+
+
+@FAMILIES
+def test_each_packet_of_a_split_batch_reaches_its_receiver_and_the_splitter_goes_with_the_rules(own_world, family):
+    relay = Relay(own_world, family, joins=True, splits=True)
+    relay.host.run(["sh", "-c", "echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter"])
+    assert relay.arrivals(*MIXED) == SORTED
+    assert relay.arrivals((TO_FIRST, 64), (TO_SECOND, 64)) == {"first": 1, "second": 1}
+    assert relay.reached((TO_SECOND, SIZE)) == "second"
+    assert "smeg_" not in relay.host.run(["ip", "-o", "address"]).stdout
+
+    relay.rules.communicate()
+    assert relay.arrivals(*full(TO_SECOND, 2), *full(TO_FIRST, 3)) == {"first": 3, "second": 2}, "without a daemon"
+    relay.host.run([sys.executable, "-c", CLOSE])
+    assert "smeg" not in relay.host.run(["sh", "-c", "ip link; nft list tables"]).stdout
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("family", [4, 6])
+def test_jumbo_frames_are_split_and_those_too_large_for_the_next_link_are_left_to_the_daemon(own_world, family):
+    relay = Relay(own_world, family, joins=True, splits=True)
+    for host in relay.hosts.values():
+        own_world.run(["ip", "link", "set", host.link, "mtu", "9000"]).check_returncode()
+        host.run(["ip", "link", "set", "eth0", "mtu", "9000"])
+    narrow = str(relay.hosts["second"].address(family))
+    relay.host.run(["ip", "route", "add", narrow, "dev", "eth0", "mtu", "1500"])
+    relay.transfer(TO_FIRST)
+    assert relay.arrivals(*[(TO_FIRST, 8952), (TO_SECOND, 8952)] * 3) == {"first": 3, "relay": 3}
+    assert relay.arrivals(*MIXED) == SORTED
+
+
+@pytest.mark.long
+def test_a_relay_that_cannot_create_a_splitter_says_so_and_forwards_a_sole_transfer(own_world):
+    relay = Relay(own_world, 4, joins=True, splits=True)
+    relay.host.run(["sh", "-c", "ip link delete smeg_in40000; ip link add smeg_out40000 type bridge"])
+    assert talk(relay.rules, TO_FIRST) == "True slow-relay"
+    assert relay.reached(*full(TO_FIRST, 40)) == "first"
+    assert relay.reached(*MIXED) == "relay"
+
+
+@pytest.mark.long
+def test_the_port_of_the_next_daemon_delivers_leftovers_and_restores_a_damaged_splitter(own_world):
+    relay = Relay(own_world, 4, joins=True, splits=True)
+    relay.restart(NEXT_DAEMON)
+    assert relay.arrivals(*MIXED) == SORTED
+    for damage in ("delete smeg_in40000", "set smeg_out40000 down"):
+        relay.host.run(["ip", "link", *damage.split()])
+        assert talk(relay.rules, "") == "restored"
+        assert relay.arrivals(*MIXED) == SORTED
+
+
+@pytest.mark.long
+def test_the_rules_for_an_old_nft_split_batches(own_world):
+    relay = Relay(own_world, 4, joins=True, splits=True)
+    relay.restart(RULES.replace("rules = ", "RelayOffload._nft_is_old = True\nrules = "))
+    assert "chain sender-" in relay.host.run(["nft", "list", "ruleset"]).stdout
+    assert relay.arrivals(*MIXED) == SORTED

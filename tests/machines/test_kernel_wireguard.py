@@ -76,7 +76,7 @@ def test_clients_reach_each_other_through_the_relay(machines: list[Machine]) -> 
     assert (member(laptop, desk)["role"], member(laptop, desk)["path"]) == ("client", "relay")
 
 
-def test_the_kernel_relays_two_transfers_of_one_sender_unless_the_interface_has_rx_gro_list(
+def test_the_kernel_relays_two_transfers_of_one_sender_with_and_without_rx_gro_list(
     shared_bed: Bed, machines: list[Machine]
 ) -> None:
     need("ethtool")
@@ -98,9 +98,11 @@ def test_the_kernel_relays_two_transfers_of_one_sender_unless_the_interface_has_
     # A veth interface joins packets only if the other end of its cable has no segmentation offload.
     shared_bed.router.run(f"ethtool -K {server.cable} tso off tx-udp-segmentation off")
     set_features("gro on rx-gro-list on")
-    wait_for("the daemon passes on the data", lambda: packets_that_the_daemon_passes_on() > 500, 10)
+    wait_for("the kernel passes on the data", lambda: packets_that_the_daemon_passes_on() < 50, 10)
+    assert "smeg_out" in server.run("ip link")
     set_features("gro on rx-gro-list off")
     wait_for_value("the packets that the daemon passes on", packets_that_the_daemon_passes_on, 0, 10)
+    assert "smeg_out" not in server.run("ip link")
 
 
 def test_rules_keep_packets_out(machines: list[Machine]) -> None:

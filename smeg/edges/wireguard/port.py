@@ -34,6 +34,7 @@ from smeg.edges.underlay.short_cache import cached_for_a_second
 from smeg.edges.wireguard.background_offload import BackgroundOffload
 from smeg.edges.wireguard.relay_offload import RelayOffload, loopback_accepts_relayed
 from smeg.edges.wireguard.rtnetlink import RouteSocket
+from smeg.edges.wireguard.splitter import Splitter, udp_checksum
 from smeg.errors import LocalError
 from smeg.model.tunnels.flow import DEFAULT_SOURCE, Flow
 from smeg.model.tunnels.interface import INITIATION_BYTES
@@ -74,12 +75,16 @@ _ACCEPT = (0x06, 0, 0, 0x40000)
 class WireGuardPort:
     """The raw sockets and the nftables offload of one port. `smeg/model/tunnels/port.py` documents the methods."""
 
-    def __init__(self, port: int, receives_probes: bool = True) -> None:
+    def __init__(self, port: int, receives_probes: bool = True, splitter: Splitter | None = None) -> None:
+        """The port closes its `splitter`."""
         self._port = port
         self._kinds = (*_HANDSHAKE_SIZES, MAGIC) if receives_probes else tuple(_HANDSHAKE_SIZES)
         self.local_addresses = LocalAddresses(_sources_for)
-        self._offload = RelayOffload(port)
+        self._splitter = splitter
+        self._offload = RelayOffload(port, splitter)
         self._background = BackgroundOffload(self._offload)
+        self._flows: Collection[Flow] | None = None
+        """Those of the last `offload`."""
         self._receiver = BatchReceiver()
         self._sockets: dict[int, socket.socket] = {}
         with suppress_unless_shortage():  # CAP_NET_RAW or IPv6 may be missing. IPv4 alone makes the port usable.
@@ -89,7 +94,8 @@ class WireGuardPort:
 
     @property
     def descriptors(self) -> tuple[int, ...]:
-        return tuple(each.fileno() for each in self._sockets.values())
+        of_splitter = self._splitter.descriptors if self._splitter else ()
+        return *(each.fileno() for each in self._sockets.values()), *of_splitter
 
     def _open(self, family: socket.AddressFamily) -> socket.socket:
         raw = underlay_socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_UDP)
@@ -113,6 +119,7 @@ class WireGuardPort:
                 _attach_filter(each, self._port, self._kinds, None)
 
     def offload(self, flows: Collection[Flow]) -> None:
+        self._flows = flows
         self._background.set(flows)
 
     @property
@@ -130,6 +137,8 @@ class WireGuardPort:
         self._offload.close()
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
+        if self._splitter and not self._splitter.deliver_leftovers():
+            self.offload(self.offloaded_flows() if self._flows is None else self._flows)
         for family, each in self._sockets.items():
             for host, local, datagram in self._read(each, family):
                 if len(datagram) >= _UDP_HEADER.size:
@@ -173,7 +182,7 @@ class WireGuardPort:
         else:
             destination, info, addresses = _routed_parameters(to.host, to.port)
         if ":" not in to.host:  # For IPv6, the kernel computes the checksum (`_IPV6_CHECKSUM`).
-            header = header[:_CHECKSUM_OFFSET] + _checksum(addresses, header + payload)
+            header = header[:_CHECKSUM_OFFSET] + udp_checksum(addresses, header + payload)
         return destination, info, header + payload
 
     def close(self) -> None:
@@ -181,6 +190,12 @@ class WireGuardPort:
         for each in self._sockets.values():
             each.close()
         self._sockets.clear()
+        if self._splitter:
+            self._splitter.close()
+
+
+def open_relay_port(port: int) -> WireGuardPort:
+    return WireGuardPort(port, receives_probes=False, splitter=Splitter(port))
 
 
 @lru_cache(maxsize=1024)
@@ -221,18 +236,9 @@ def split_gro_batch(payload: bytes) -> Iterator[bytes]:
         yield payload[start : start + size]
 
 
-def _checksum(addresses: bytes, datagram: bytes) -> bytes:
-    """The UDP checksum for IPv4 (RFC 768). `addresses` is the packed source address followed by the destination."""
-    pseudo_header = addresses + struct.pack(">HH", socket.IPPROTO_UDP, len(datagram))
-    padding = b"\0" * (len(datagram) % 2)
-    data = pseudo_header + datagram + padding
-    # The sum of 16-bit words in ones' complement is the remainder modulo 65,535.
-    return (0xFFFF - int.from_bytes(data) % 0xFFFF).to_bytes(2)
-
-
 @lru_cache(maxsize=1024)
 def _send_parameters(host: str, local: str) -> tuple[bytes, bytes, bytes]:
-    """The socket address, the control message that selects the source `local`, and the `addresses` for `_checksum`."""
+    """The socket address, the control message that selects the source `local`, and the checksum's `addresses`."""
     source = ip_address(local).packed
     to = ip_address(host).packed
     if len(source) == 4:

@@ -25,6 +25,7 @@ from smeg.edges.wireguard import relay_rules
 from smeg.edges.wireguard.gro import may_coalesce, wireguard_uses_udp_gro
 from smeg.edges.wireguard.relay_rules import EMPTY_RULESET, LOOPBACK_INDEX, Route, Ruleset
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
+from smeg.edges.wireguard.splitter import Splitter, SplitterLinks, remove_splitter
 from smeg.errors import LocalError, Problem
 from smeg.model.tunnels.flow import Flow
 from smeg.model.tunnels.path_state import LOCALHOST, LOOPBACK_SYSCTLS
@@ -34,13 +35,15 @@ from smeg.problems.nftables import NftError, nft_remedy
 _MIN_NFT_FOR_RAW_KEYS = (1, 0, 6)
 """The oldest nft known to accept raw payload expressions in map keys. Some older ones crash on them."""
 _SLOW_MESSAGE = "this host relays in userspace, which is slower than in the kernel"
+_UNSPLIT_MESSAGE = "this host relays some packets in userspace, because the kernel cannot split GRO batches"
 
 
 class RelayOffload:
     """Manages the nftables table for WireGuard's UDP port `port`. Not thread-safe."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, splitter: Splitter | None = None) -> None:
         self._port = port
+        self._splitter = splitter
         self._table = f"smeg-relay-{port}"
         self._removal = removal_script("netdev", self._table)
         self._written: Ruleset | None = None
@@ -48,13 +51,13 @@ class RelayOffload:
         self._generation = 0
         """The expected nftables ruleset generation after the last write."""
         self.problem: Problem | None = None
-        """Why the last `set` offloaded nothing."""
+        """Why the last `set` offloaded nothing, or had to do without the splitter."""
 
     def set(self, flows: Collection[Flow]) -> frozenset[Flow]:
         """Replace the offloaded flows. Returns those that the kernel now forwards; the caller must relay the others.
 
         The caller still receives, and must relay, some packets of offloaded flows: fragments, packets above the next
-        link's MTU, GRO batches for several receivers, and packets that arrive on an unexpected link.
+        link's MTU, GRO batches that cannot be split, and packets that arrive on an unexpected link.
         """
         self.problem = None
         try:
@@ -68,9 +71,9 @@ class RelayOffload:
             self.close()
             return frozenset()
 
-        # The rules see only the first header of a batch that GRO has coalesced, so links with GRO need stricter ones.
         uses_gro = {link: self._uses_gro(link) for link in ingress_links}
-        wanted = relay_rules.build_ruleset(self._port, routes, uses_gro)
+        splitter = self._set_up_splitter() if any(uses_gro.values()) else None
+        wanted = relay_rules.build_ruleset(self._port, routes, uses_gro, splitter)
         if self._nft_is_old:
             wanted = relay_rules.for_old_nft(wanted)
 
@@ -86,6 +89,13 @@ class RelayOffload:
         if link.index == LOOPBACK_INDEX:
             return False
         return may_coalesce(link.name, self._socket_uses_gro)
+
+    def _set_up_splitter(self) -> SplitterLinks | None:
+        try:
+            return self._splitter.set_up() if self._splitter else None
+        except LocalError as error:
+            self.problem = SLOW_RELAY.caused_by(error.problem, _UNSPLIT_MESSAGE)
+            return None
 
     def _write(self, wanted: Ruleset) -> NftError | None:
         """Update the table incrementally if possible, or else replace it."""
@@ -123,10 +133,11 @@ class RelayOffload:
         return relay_rules.listed_flows(listed.output) if listed.worked else frozenset()
 
     def close(self) -> None:
-        """Remove all rules. After a failure, the next call tries again."""
+        """Remove all rules, and the splitter. After a failure, the next call tries again."""
         if self._written != EMPTY_RULESET:
             run(["nft", "-f", "-"], self._removal)
-            self._written = None if has_table("netdev", self._table) else EMPTY_RULESET
+            is_removed = not has_table("netdev", self._table) and remove_splitter(self._port)
+            self._written = EMPTY_RULESET if is_removed else None
 
 
 def loopback_accepts_relayed() -> bool:

@@ -4,8 +4,10 @@ On ingress, a verdict map takes the source endpoint and the WireGuard receiver i
 chain. The chain rewrites addresses and ports, and uses `fwd`, which bypasses routing, conntrack and other firewalls.
 
 GRO (`gro.py`) may coalesce one sender's packets for different receivers into a batch, of which the rules see only the
-first header. Links without GRO use `_NO_GRO_CHAIN`, which forwards everything. Links with GRO use `_GRO_CHAIN`, which
-forwards only two kinds of datagram, and leaves the others to the daemon:
+first header. So what may be a batch goes through the splitter (`splitter.py`), and its packets are looked up again.
+
+On a host that cannot have a splitter, links with GRO use `_GRO_CHAIN` instead of `_NO_GRO_CHAIN`. It forwards only two
+kinds of datagram, and leaves the others to the daemon:
 
 - Those too short to hold two data packets, such as tunnelled TCP ACKs.
 - Those of a bulk flow (a long run of equally large packets) whose length is a multiple of the flow's packet size.
@@ -22,6 +24,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.rtnetlink import Link
+from smeg.edges.wireguard.splitter import SplitterLinks
 from smeg.model.tunnels.flow import DEFAULT_SOURCE, PLAIN_TTL, Flow, fitting_batch_ttls
 from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.wire.wireguard import MIN_DATA_BYTES
@@ -69,7 +72,7 @@ class Ruleset(Struct, frozen=True):
     """The contents of the table, in a form that `changes_text` can compare."""
 
     links: Mapping[Link, bool]
-    """The ingress links, and whether each uses GRO."""
+    """The ingress links, and whether each uses `_GRO_CHAIN`."""
     chains: Mapping[str, tuple[str, ...]]
     """The rules by chain name. A chain comes after the chains that it jumps to."""
     elements: Mapping[_Element, str]
@@ -81,15 +84,22 @@ class Ruleset(Struct, frozen=True):
 EMPTY_RULESET = Ruleset({}, {}, {})
 
 
-def build_ruleset(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, bool]) -> Ruleset:
+def build_ruleset(
+    port: int, routes: Mapping[Flow, Route], links: Mapping[Link, bool], splitter: SplitterLinks | None
+) -> Ruleset:
     """The rules that forward these flows from the local UDP `port`. `links` says for each ingress if it uses GRO."""
+    gro_links = [link for link, uses_gro in links.items() if uses_gro]
+    if splitter:
+        links = dict.fromkeys([*links, splitter.outlet], False)
+
     chains: dict[str, tuple[str, ...]] = {}
     elements: dict[_Element, str] = {}
     bulk_flows: dict[Endpoint, list[Flow]] = {}
     any_link_uses_gro = any(links.values())
     for flow, route in routes.items():
         chain = _chain_name("to", flow.to)
-        chains[chain] = _receiver_rules(port, flow.to, route, links)
+        splitting = _splitting_rules(flow, route, gro_links, splitter) if splitter else ()
+        chains[chain] = (*splitting, *_receiver_rules(port, flow.to, route, links))
         elements[_Element(_FLOW_MAP, flow.source, _receiver_index(flow))] = chain
         headers = _IP_HEADER_BYTES[_ip_version(flow.to)] + _UDP_HEADER_BYTES
         if any_link_uses_gro and 0 < flow.packet_bytes <= route.mtu - headers:  # Only bulk flows have a packet size.
@@ -100,6 +110,19 @@ def build_ruleset(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, 
         chains[chain] = _bulk_flow_rules(port, flows, routes[flows[0]])
         elements[_Element(_BULK_FLOW_MAP, sender)] = chain
     return Ruleset(links, chains, elements)
+
+
+def _splitting_rules(flow: Flow, route: Route, gro_links: Iterable[Link], splitter: SplitterLinks) -> Iterator[str]:
+    """The rules that come before `_receiver_rules`."""
+    # The splitter needs no neighbour, so any address will do.
+    split = f'fwd {_IP_KEYWORD[_ip_version(flow.to)]} to {route.source} device "{splitter.inlet.name}"'
+    for index in sorted(link.index for link in gro_links):
+        may_be_batch = f"meta iif {index} udp length >= {_UDP_HEADER_BYTES + _TWO_PACKETS_BYTES}"
+        yield f"{may_be_batch} {split}"
+        yield f"{may_be_batch} accept"  # In some kernels, `fwd` does nothing if the splitter is gone.
+    if route.link.index == LOOPBACK_INDEX:
+        # Split packets count as another host's, and `lo` does not reset that.
+        yield f"meta iif {splitter.outlet.index} meta pkttype set host"
 
 
 def _receiver_rules(port: int, to: Endpoint, route: Route, links: Iterable[Link]) -> tuple[str, ...]:

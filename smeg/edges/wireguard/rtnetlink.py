@@ -13,7 +13,7 @@ from pyroute2.netlink import nlmsg, rtnl
 from pyroute2.netlink.exceptions import NetlinkDecodeError
 from pyroute2.netlink.rtnl.fibmsg import fibmsg
 from pyroute2.netlink.rtnl.ifaddrmsg import ifaddrmsg
-from pyroute2.netlink.rtnl.ifinfmsg import IFF_UP, ifinfmsg
+from pyroute2.netlink.rtnl.ifinfmsg import IFF_NOARP, IFF_UP, ifinfmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
 from smeg.edges.netlink.requests import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
@@ -24,6 +24,8 @@ from smeg.edges.wireguard.route_messages import message
 from smeg.model.host_setup.kernel_routing import PROTOCOL, Address, ForeignRule, KernelRoute, RoutingRule
 from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.problems.interfaces import NO_POLICY_ROUTING
+
+_IN6_ADDR_GEN_MODE_NONE = 1
 
 
 class Link(Struct, frozen=True):
@@ -97,6 +99,22 @@ class RouteSocket:
         with translate_errors(f"create a {kind} interface", name, {errno.EOPNOTSUPP: "no-backend"}):
             self._request(rtnl.RTM_NEWLINK, CREATE, link)
         return self.link(name)
+
+    def create_veth_pair(self, name: str, peer: str) -> None:
+        """Both ends are down."""
+        data = {"attrs": [("VETH_INFO_PEER", {"attrs": [("IFLA_IFNAME", peer)]})]}
+        info = {"attrs": [("IFLA_INFO_KIND", "veth"), ("IFLA_INFO_DATA", data)]}
+        with translate_errors("create a veth interface", name):
+            self._request(rtnl.RTM_NEWLINK, CREATE, message(ifinfmsg, IFLA_IFNAME=name, IFLA_LINKINFO=info))
+
+    def silence(self, link: Link) -> None:
+        """Turn off ARP, neighbour discovery and the link-local IPv6 address of an interface that is still down."""
+        no_arp = message(ifinfmsg, index=link.index, flags=IFF_NOARP, change=IFF_NOARP)
+        with translate_errors("turn off ARP", link.name):
+            self._request(rtnl.RTM_NEWLINK, CHANGE, no_arp)
+        ipv6 = {"attrs": [("AF_INET6", {"attrs": [("IFLA_INET6_ADDR_GEN_MODE", _IN6_ADDR_GEN_MODE_NONE)]})]}
+        with translate_errors("turn off the link-local address", link.name, ignored=(errno.EAFNOSUPPORT,)):
+            self._request(rtnl.RTM_NEWLINK, CHANGE, message(ifinfmsg, index=link.index, IFLA_AF_SPEC=ipv6))
 
     def remove_link(self, index: int) -> None:
         with translate_errors("remove", f"interface {index}", ignored=GONE_ERRNOS):

@@ -14,7 +14,7 @@ Outgoing = tuple[bytes, Endpoint, str]
 
 class OffloadResult(NamedTuple):
     problem: Problem | None = None
-    """Why the kernel has refused all flows."""
+    """Why the kernel has refused all flows, or leaves GRO batches to the daemon."""
     seconds: float = 0.0
     """How long the change took."""
 
