@@ -199,10 +199,11 @@ class Bridge(Machine):
         return all(table.forwards(*connection) for table in self._tables.values())
 
 
-def rules_text(ports):
+def rules_text(ports, suffix_of_people=""):
     """The ACL for `Model.rules`."""
     if ports is None:
         return None
+    ports = {source + suffix_of_people * source.startswith("user:"): port for source, port in ports.items()}
     rules = [{"from": source, "ports": port} if source else {"ports": port} for source, port in ports.items()]
     return json.dumps({"allow": rules})
 

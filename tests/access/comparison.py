@@ -1,7 +1,7 @@
 """Compares the simulated company with the model: each member's tunnels and ACL, and the founder's lists."""
 
 from tests.access.company import rules_text
-from tests.access.model import ALL_PORTS, Device, reach_text
+from tests.access.model import ALL_PORTS, SAME_PERSON, Device, reach_text
 
 
 def settled_differences(run):
@@ -61,7 +61,7 @@ def _in_admins(run):
 
 def _in_rules(run):
     text = run.founder.rules()["text"]
-    if (text and text.partition("\n# version")[0]) != rules_text(run.model.rules):
+    if (text and text.partition("\n# version")[0].replace(SAME_PERSON, "")) != rules_text(run.model.rules):
         yield f"the ACL is {text}, and not {run.model.rules}"
     rows = run.founder.do("owned-machines", departed=True)["reaches"]
     seen = {f"user:{row['owner']}": set(row["reach"]) for row in rows}

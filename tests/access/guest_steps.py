@@ -6,7 +6,7 @@ import pytest
 
 from tests.access import steps
 from tests.access.company import Bridge, rules_text
-from tests.access.model import GUEST, PORTS, Device, Token, changed, merge, reach_text
+from tests.access.model import GUEST, PORTS, SAME_PERSON, Device, Token, changed, merge, reach_text
 from tests.access.sequence import NothingToPickError
 from tests.access.steps import VISITORS
 
@@ -35,7 +35,7 @@ class _Admission:
         self._lasts = run.pick([None, None, None, *LASTS])
         self._items = [_pick_item(run) for _ in range(run.pick([1, 2]))] if way == "--reach" else []
 
-        self._options = ["--owner", name, *(f"--reach={reach_text(item)}" for item in self._items)]
+        self._options = ["--owner", name + SAME_PERSON, *(f"--reach={reach_text(item)}" for item in self._items)]
         self._options += ["--tag", "guest"] if way == "--tag" else []
         self._options += ["--lasts", self._lasts] if self._lasts else []
         self.tags = frozenset([GUEST, self._owner])
@@ -130,14 +130,14 @@ def _change_reach(run, admin, name):
     present = sorted(run.model.reaches.get(f"user:{name}", ()), key=str)
     if present and run.pick(["grant", "revoke"]) == "revoke":
         destination, port = item = run.pick(present)
-        command = "revoke", "--owner", name, "--reach", reach_text(item)
+        command = "revoke", "--owner", name + SAME_PERSON, "--reach", reach_text(item)
         if port and (destination, None) in present:
             admin.refuses(*command)  # She would still reach that port.
             return set(), set()
         admin.does(*command)
         return set(), {item} if port else {each for each in present if each[0] == destination}
     item = _pick_item(run)
-    admin.does("grant", "--owner", name, "--reach", reach_text(item))
+    admin.does("grant", "--owner", name + SAME_PERSON, "--reach", reach_text(item))
     return {item}, set()
 
 
@@ -158,7 +158,7 @@ def change_rules(run):
     if rules is None:
         run.founder.do("rules-remove", offline=True)
     else:
-        run.founder.do("rules-apply", text=rules_text(rules), replace=True, offline=True)
+        run.founder.do("rules-apply", text=rules_text(rules, SAME_PERSON), replace=True, offline=True)
     run.model.rules = rules
 
 
@@ -171,7 +171,7 @@ def change_reach_in_partition(run):
     run.world.cut_off(deputy, *(host for host in run.others if run.random.random() < 0.4))
     changes = [_change_reach(run, first, name)]
     if is_evicted:
-        second.does("evict-owner", name)
+        second.does("evict-owner", name + SAME_PERSON)
     else:
         changes.append(_change_reach(run, second, name))
     _heal(run)

@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 from math import inf
 
 PORTS = {"tag:dev": 1, "user:ada": 2, "user:bob": 3}
+SAME_PERSON = "--person1"
+"""With this suffix, a name means the same person after `evict-owner`. `test_namesakes_model.py` has new people."""
 """The first ACL opens one port of every member to each of these."""
 ALL_PORTS = range(1, 9)
 """The ports that are compared."""
@@ -120,7 +122,7 @@ def changed(one, command, option, value, now):
     if option == "--lasts":
         new.ends = inf if value == "never" else now + 60 * int(value.removesuffix("m"))
     elif option == "--owner":
-        new.tags = (one.tags - one.owners) | {f"user:{value}"}
+        new.tags = (one.tags - one.owners) | {f"user:{value.removesuffix(SAME_PERSON)}"}
     elif command == "grant":
         new.tags = one.tags | {f"tag:{value}"}
     else:

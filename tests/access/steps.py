@@ -5,13 +5,13 @@ from math import inf
 import pytest
 
 from smeg.errors import LocalError
-from tests.access.model import Device, Token, changed, merge
+from tests.access.model import SAME_PERSON, Device, Token, changed, merge
 from tests.access.sequence import NothingToPickError
 
 NAMES, DEVICE_NAMES, OWNERS = ("ubuntu", "laptop"), ("phone", "phone", "phone", "tablet", "laptop"), ("ada", "bob")
 VISITORS = ("priya", "quinn")
 """The people who are invited as guests."""
-NEW_OWNERS = [("grant", "--owner", each) for each in OWNERS]
+NEW_OWNERS = [("grant", "--owner", each + SAME_PERSON) for each in OWNERS]
 CHANGES = [
     *NEW_OWNERS, ("grant", "--tag", "dev"), ("revoke", "--tag", "dev"),
     ("grant", "--lasts", "2m"), ("grant", "--lasts", "4m"), ("grant", "--lasts", "never"),
@@ -24,7 +24,7 @@ def invite(run):
     lasts = run.pick([{}, {}, {}, {"lasts": 180}])
     if run.model.inherited_expiry(f"user:{owner}") is not None or (owner and lasts and run.model.rules is None):
         raise NothingToPickError  # See `guest_steps.py`.
-    answer = admin.do("invite", owner=owner, tags=tags, uses=uses, role=role, **lasts)
+    answer = admin.do("invite", owner=owner and owner + SAME_PERSON, tags=tags, uses=uses, role=role, **lasts)
     token = Token(id=answer["id"], ends=answer.get("ends", inf), issuer=admin.id, uses=uses)
     token.tags = frozenset([f"tag:{each}" for each in tags] + ([f"user:{owner}"] if owner else []))
     token.is_for_clients = role == "client"
@@ -202,7 +202,7 @@ def add_device(run):
     device = Device(id=host.add_device(name), name=name, peer=run.node(host))
     run.model.add_device(device)
     if owner:
-        run.founder.does("grant", device.id, "--owner", owner)
+        run.founder.does("grant", device.id, "--owner", owner + SAME_PERSON)
         device.tags = frozenset([f"user:{owner}"])
 
 
@@ -267,7 +267,7 @@ def _evict(run, text, one):
 
 def evict_owner(run):
     owner = run.pick(owner for owner in (*OWNERS, *VISITORS) if run.model.owned_by(f"user:{owner}"))
-    run.founder.does("evict-owner", owner)
+    run.founder.does("evict-owner", owner + SAME_PERSON)
     run.model.evict_owner(owner)
 
 
@@ -299,7 +299,7 @@ def undo_grants(run):
         stolen.does("grant", one.id, "--lasts", f"{number + 1}d", "--tag", f"loot{number}")
     if _undo(run, stolen, since):
         assert run.founder.ports_for(one.address) is None
-        run.founder.does("grant", one.id, "--tag", "dev", "--owner", "ada")
+        run.founder.does("grant", one.id, "--tag", "dev", "--owner", "ada" + SAME_PERSON)
         one.ends, one.tags = 0, frozenset(["tag:dev", "user:ada"])
 
 
