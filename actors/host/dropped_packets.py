@@ -1,7 +1,7 @@
 """Detects that a foreign firewall drops mesh traffic, whichever firewall that is.
 
-nftables counters count the traffic at four priorities of the input, output and forward hooks. smegmesh has no chain
-between the first two counters or between the last two, so packets that vanish there were dropped by a foreign chain.
+nftables counters count the traffic at two priorities of the input, output and forward hooks. All of smegmesh's filters
+come before the first, so packets that vanish between the two were dropped by a foreign chain.
 `dropped_subnets.py` does the same for the answers from each subnet.
 """
 
@@ -24,8 +24,8 @@ DROPPING_SECONDS = 4.0
 """The minimum time from the first drop to the last. A firewall that is being reloaded drops packets for a moment."""
 EXPIRY_SECONDS = 60.0
 """The problem clears this long after the last drop, even if no packet has passed."""
-POINTS = {"entered": -8, "before_rules": 4, "after_rules": 11, "passed": 2**31 - 1}
-"""The hook priority of each counter. The tables with the meshes' access rules filter at 5 and at 10."""
+POINTS = {"entered": -6, "passed": 2**31 - 1}
+"""The hook priority of each counter. The tables with the meshes' access rules filter at -8 and at -7."""
 _MAX_NAMED_SUBNETS = 5
 _SKIP_OWN_PINGS = f"icmpv6 type {{ echo-request, echo-reply }} icmpv6 id {ECHO_ID} accept"
 _NOT_COUNTED = {
@@ -73,8 +73,8 @@ _FLOWS = (
 
 
 def counting_chains(hook: str) -> Chains:
-    """One chain for each of `POINTS`. Every packet passes all four, so each rule accepts right after it has counted.
-    `accept` ends only that chain."""
+    """One chain for each of `POINTS`. Every packet passes both, so each rule accepts right after it has counted.
+    `accept` ends only that chain. Established connections count too, because a new rule may drop only them."""
     counted = [(flow, family) for family in (6, 4) for flow in _FLOWS if flow.hook == hook]
     for point, priority in POINTS.items():
         by_subnet = (_subnet_rule(flow, point) for flow in _BY_SUBNET if flow.hook == hook)
@@ -94,8 +94,7 @@ def _subnet_rule(flow: Flow, point: str) -> str:
 
 def was_dropped(counts: Mapping[str, int]) -> bool:
     """Whether a foreign chain has dropped packets, of which none has passed. `counts` are by point."""
-    dropped_before_rules = counts["entered"] and not counts["before_rules"]
-    return bool(dropped_before_rules or counts["after_rules"])
+    return counts["entered"] > 0 and counts["passed"] == 0
 
 
 class Drops(Struct, frozen=True):

@@ -127,7 +127,7 @@ class SubnetDropMonitor:
         """`increments` has the growth of each named counter since the last call. Raises what `read_counters` does."""
         for (flow, family), ranges in self._ranges.items():
             totals = {point: increments[flow.counter(family, point)] for point in POINTS}
-            has_loss = totals["entered"] > totals["before_rules"] or totals["after_rules"] > totals["passed"]
+            has_loss = totals["entered"] > totals["passed"]
             if ranges and has_loss:
                 self._suspicions.setdefault((flow, family), _Suspicion()).last_loss_at = now
 

@@ -455,10 +455,11 @@ def _reset_captured(layout: Layout) -> Chains:
     if layout.advertises_default:
         return  # The users of an exit node accept any source address from it.
     # Allowed IPs that were added by hand are unknown here, but a packet from the tunnel proves that they exist.
-    proven = f"saddr @meshes {_FROM_MESH} daddr != @meshes ct mark 0 ct mark set {_EXIT}"
+    proven = f"{_FROM_MESH} daddr != @meshes saddr @meshes ct mark 0 ct mark set {_EXIT}"
     yield "tunnelled", "filter hook input priority mangle", [proven]
 
-    unknown_source = f"daddr @meshes daddr != @own saddr != @meshes saddr != @offered {_TO_MESH} {MIDSTREAM}"
+    # Every packet of the host gets here, so the cheap matches come first, and then the lookup that most packets fail.
+    unknown_source = f"{_TO_MESH} {MIDSTREAM} saddr != @meshes saddr != @offered daddr @meshes daddr != @own"
     yield "captured", "filter hook output priority filter - 20", [f"{unknown_source} goto resetting"]
     rules = [
         "ct status snat accept",  # Another tool, such as kube-proxy, gives it this host's mesh address.

@@ -93,9 +93,9 @@ def _recover_direction(ifnames: str, subnets: Collection[Network] = ()) -> str:
 
     sources = [f"iifname != {MESHES} {family} saddr {networks}" for family, networks in _sets(subnets)]
     chains = [
-        ("unseen_own", "output priority filter + 5", [unseen]),
+        ("unseen_own", "output priority filter - 8", [unseen]),
         ("repeated_own", "output priority raw", [f"oifname {ifnames} {repeated}"]),
-        ("unseen_behind", "forward priority filter + 5", [f"{each} {unseen}" for each in sources]),
+        ("unseen_behind", "forward priority filter - 8", [f"{each} {unseen}" for each in sources]),
         ("repeated_behind", "prerouting priority raw", [f"{each} {UNTAGGED} {repeated}" for each in sources]),
     ]
     ports_set = "  set unseen { type inet_service . inet_service; size 65535; flags dynamic, timeout; timeout 3m; }\n"
@@ -334,4 +334,5 @@ class _ChainBuilder:
 
 
 def _filter_chain(name: str, hook: str, rules: Iterable[str]) -> str:
-    return base_chain(name, f"filter hook {hook} priority filter + 10", rules)
+    """It comes before the counters of `dropped_packets.py`, which would blame another firewall for its drops."""
+    return base_chain(name, f"filter hook {hook} priority filter - 7", rules)

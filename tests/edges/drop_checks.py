@@ -1,7 +1,11 @@
 """Checks that the counters in the kernel reveal whose answers a firewall drops. They run as in `keeper_checks.py`.
 The polls follow each other in virtual time."""
 
-from contextlib import closing
+import os
+import socket
+from collections.abc import Callable
+from contextlib import ExitStack, closing
+from functools import partial
 from ipaddress import ip_network
 from itertools import count
 from pathlib import Path
@@ -9,7 +13,9 @@ from pathlib import Path
 from actors.host.edges.counter_check import IDLE_POLL_SECONDS, CounterCheck
 from actors.host.outcome import Outcome
 from scenarios.real.sysctls import add_namespace
+from smeg.acl.nft_table import closed_filter
 from smeg.edges.netlink.host_watch import NftablesWatch
+from smeg.model.host_setup.nft_text import table_body
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.util.replacing import replace
@@ -43,6 +49,7 @@ _CASE = Case(
     ),
     meshes=(replace(HOME, remote_subnets=_REMOTE, offered_subnets=_REMOTE, served=_REMOTE),),
 )
+_POLLS = 3
 _OF_HOST = "100.72.3.20 100.72.4.20 2001:db8:103::20 2001:db8:104::20"
 _OF_MEMBER = "-I 10.7.0.2 192.168.1.20", "-I 10.7.0.2 192.168.1.200", *(
     f"-I fd0a::2 2001:db8:1:0:{each}::20" for each in (0, 8000)
@@ -63,8 +70,12 @@ class _Host:
         self._poll()
 
     def problems(self, *more_pings: str) -> list[str]:
-        for _ in range(3):
-            sh("".join(f"{each} -qc1 -W0.01 & " for each in (*_PINGS, *more_pings)) + "wait")
+        pings = "".join(f"{each} -qc1 -W0.01 & " for each in (*_PINGS, *more_pings))
+        return self.problems_of(lambda: sh(f"{pings} wait"))
+
+    def problems_of(self, traffic: Callable[[], object]) -> list[str]:
+        for _ in range(_POLLS):
+            traffic()
             self._poll()
         return [f"{each.code}: {each.message}" for each in self._counters.problems]
 
@@ -103,7 +114,7 @@ def the_subnets_whose_answers_another_firewall_drops_are_named(folder: Path) -> 
 def no_subnet_is_named_for_silence_nat_or_the_access_rules(folder: Path) -> None:
     with closing(Keeper(folder)) as keeper:
         host = _Host(keeper)
-        _drop_answers("smeg-home", 10)
+        _drop_answers("smeg-home", -7)
         # The member rejects the packets for one subnet, and is silent for another. A firewall drops its ICMP errors,
         # and so makes the daemon look at each subnet. This host reaches a third one by destination NAT.
         sh("""
@@ -118,7 +129,58 @@ def no_subnet_is_named_for_silence_nat_or_the_access_rules(folder: Path) -> None
         assert host.problems("ping 100.72.5.20", "ping 100.72.6.20", "ping 10.7.9.9") == []
 
 
+def _socket_of_member(family: socket.AddressFamily) -> socket.socket:
+    with open("/proc/self/ns/net") as own, open("/run/netns/member") as member:
+        os.setns(member, os.CLONE_NEWNET)
+        made = socket.socket(family)
+        os.setns(own, os.CLONE_NEWNET)
+    return made
+
+
+def _connect_twice(stack: ExitStack) -> list[socket.socket]:
+    """Both ends of two new TCP connections from the member to this host, one for each IP version."""
+    ends = []
+    for family, address in ((socket.AF_INET, "10.7.0.1"), (socket.AF_INET6, "fd0a::1")):
+        with socket.create_server((address, 0), family=family) as server:
+            client = stack.enter_context(_socket_of_member(family))
+            client.settimeout(60)
+            client.connect(server.getsockname())
+            ends += [client, stack.enter_context(server.accept()[0])]
+    return ends
+
+
+def a_new_rule_that_drops_only_established_connections_is_reported(folder: Path) -> None:
+    with closing(Keeper(folder)) as keeper:
+        host = _Host(keeper)
+        for hook, expected in (
+            ("input", "members-dropped: another firewall drops the IPv4 and IPv6 requests of members to this host"),
+            ("output", "own-traffic-dropped: another firewall drops the IPv4 and IPv6 answers of this host to members"),
+        ):
+            with ExitStack() as stack:
+                # After a loss, TCP may send nothing new. So each poll has its own connections.
+                unused = [_connect_twice(stack) for _ in range(2 * _POLLS)]
+                assert host.problems_of(partial(_use_next, unused)) == []
+                rule = "meta l4proto tcp ct status assured drop"
+                sh(f"nft 'table inet other {{ chain late {{ type filter hook {hook} priority 0; {rule}; }}; }}'")
+                assert host.problems_of(partial(_use_next, unused)) == [expected]
+                sh("nft delete table inet other")
+
+
+def _use_next(unused: list[list[socket.socket]]) -> None:
+    for end in unused.pop():
+        end.send(b"x")
+
+
+def no_other_firewall_is_blamed_for_the_table_of_the_access_rules(folder: Path) -> None:
+    with closing(Keeper(folder)) as keeper:
+        host = _Host(keeper)
+        sh(f"nft 'table inet smeg-home {{\n{table_body(closed_filter(['smeg-home']))}}}'")
+        assert host.problems("ip netns exec member ping 10.7.0.1", "ip netns exec member ping fd0a::1") == []
+
+
 DROP_CHECKS = (
+    a_new_rule_that_drops_only_established_connections_is_reported,
+    no_other_firewall_is_blamed_for_the_table_of_the_access_rules,
     the_subnets_whose_answers_another_firewall_drops_are_named,
     no_subnet_is_named_for_silence_nat_or_the_access_rules,
 )

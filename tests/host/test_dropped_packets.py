@@ -6,23 +6,21 @@ from ipaddress import IPv4Address
 import pytest
 
 from actors.host.blocked_services import BlockedServices
-from actors.host.dropped_packets import DropMonitor
+from actors.host.dropped_packets import POINTS, DropMonitor
 
-POINTS = ("entered", "before_rules", "after_rules", "passed")
-EARLY, BY_RULES, LATE, PASSED = 1, 2, 3, 4
+DROPPED, PASSED = 1, 2
 """How many of the points a packet reaches."""
 
 
 @pytest.mark.parametrize(
     ("intervals", "is_problem"),
     [
-        ([[EARLY], [EARLY]], True),
-        ([[LATE, BY_RULES], [], [LATE]], True),
-        ([[EARLY] * 9, [], []], False),
-        ([[BY_RULES]] * 3, False),
-        ([[EARLY, PASSED]] * 3, False),
-        ([[EARLY], [EARLY], [PASSED]], False),
-        ([[EARLY], [EARLY], *[[]] * 6], False),
+        ([[DROPPED], [DROPPED]], True),
+        ([[DROPPED], [], [DROPPED]], True),
+        ([[DROPPED] * 9, [], []], False),
+        ([[DROPPED, PASSED]] * 3, False),
+        ([[DROPPED], [DROPPED], [PASSED]], False),
+        ([[DROPPED], [DROPPED], *[[]] * 6], False),
     ],
 )
 @pytest.mark.parametrize(
@@ -33,19 +31,18 @@ def test_packets_that_vanish_between_the_counters(flow, code, intervals, is_prob
     watch, now = DropMonitor(), 0
     for packets in intervals:
         now += 10
-        watch.record(Counter(f"{flow}_{point}" for reached in packets for point in POINTS[:reached]), now)
+        watch.record(Counter(f"{flow}_{point}" for reached in packets for point in [*POINTS][:reached]), now)
     assert [each.code for each in watch.problems(lambda *_: (), {}, now)] == [code] * is_problem
 
 
 @pytest.mark.parametrize(
     ("intervals", "is_last_resort"),
     [
-        ([[EARLY], [LATE]], True),
-        ([[EARLY], [EARLY], *[[]] * 30], True),
-        ([[EARLY] * 9, *[[]] * 6, [EARLY]], False),
-        ([[BY_RULES]] * 3, False),
-        ([[EARLY, PASSED]] * 3, False),
-        ([[EARLY], [EARLY], [PASSED]], False),
+        ([[DROPPED], [DROPPED]], True),
+        ([[DROPPED], [DROPPED], *[[]] * 30], True),
+        ([[DROPPED] * 9, *[[]] * 6, [DROPPED]], False),
+        ([[DROPPED, PASSED]] * 3, False),
+        ([[DROPPED], [DROPPED], [PASSED]], False),
     ],
 )
 def test_a_service_whose_requests_all_vanish_is_a_last_resort_until_one_passes(intervals, is_last_resort):
@@ -53,5 +50,6 @@ def test_a_service_whose_requests_all_vanish_is_a_last_resort_until_one_passes(i
     services.served = [IPv4Address("10.9.191.7"), IPv4Address("10.9.191.8")]
     for packets in intervals:
         now += 10
-        services.record(Counter(f"service_0a09bf07_{point}" for reached in packets for point in POINTS[:reached]), now)
+        points = [point for reached in packets for point in [*POINTS][:reached]]
+        services.record(Counter(f"service_0a09bf07_{point}" for point in points), now)
     assert [str(each.network_address.ipv4_mapped) for each in services.impairments] == ["10.9.191.7"] * is_last_resort

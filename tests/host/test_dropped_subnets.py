@@ -11,7 +11,7 @@ from actors.host.dropped_subnets import MAX_RANGES, SubnetDropMonitor, counting_
 from smeg.util.replacing import replace
 from tests.host.hosts import FAR_LAN, HOME, PUBLIC, Case
 
-EARLY, BY_RULES, LATE, PASSED = 1, 2, 3, 4
+DROPPED, PASSED = 1, 2
 """How many of the points a packet reaches."""
 
 
@@ -46,14 +46,13 @@ class Host:
 @pytest.mark.parametrize(
     ("intervals", "is_dropped"),
     [
-        ([[EARLY]] * 3, True),
-        ([[LATE], [], [LATE], [], [LATE], []], True),
-        ([[PASSED] * 9, [EARLY], [EARLY], [EARLY]], True),
-        ([[EARLY] * 9, [EARLY] * 9, [], []], False),
-        ([[BY_RULES]] * 4, False),
-        ([[EARLY, PASSED]] * 4, False),
-        ([*[[EARLY]] * 3, [PASSED]], False),
-        ([*[[EARLY]] * 3, *[[]] * 6], False),
+        ([[DROPPED]] * 3, True),
+        ([[DROPPED], [], [DROPPED], [], [DROPPED], []], True),
+        ([[PASSED] * 9, [DROPPED], [DROPPED], [DROPPED]], True),
+        ([[DROPPED] * 9, [DROPPED] * 9, [], []], False),
+        ([[DROPPED, PASSED]] * 4, False),
+        ([*[[DROPPED]] * 3, [PASSED]], False),
+        ([*[[DROPPED]] * 3, *[[]] * 6], False),
     ],
 )
 def test_only_lasting_drops_count(intervals, is_dropped):
@@ -62,18 +61,18 @@ def test_only_lasting_drops_count(intervals, is_dropped):
 
 def test_a_drop_outlasts_a_new_table_but_not_its_subnet():
     host = Host()
-    host.receive(*[[EARLY]] * 3)
+    host.receive(*[[DROPPED]] * 3)
     host.sets.clear()
-    assert host.receive([EARLY]) == [FAR_LAN]
+    assert host.receive([DROPPED]) == [FAR_LAN]
     host.monitor.set_layout(with_subnets(PUBLIC).planned()[0])
     assert host.receive() == []
 
 
 def test_the_sets_are_read_only_while_packets_vanish():
     host = Host()
-    host.receive([PASSED], [BY_RULES], [])
+    host.receive([PASSED], [])
     assert host.reads == 0
-    host.receive([EARLY], *[[PASSED]] * 6)
+    host.receive([DROPPED], *[[PASSED]] * 6)
     host.reads = 0
     host.receive([PASSED])
     assert host.reads == 0

@@ -261,4 +261,4 @@ def test_no_own_chain_lies_between_the_counters_that_blame_another_firewall(rand
     for name, text in chains:
         in_digits = text.replace("mangle", "-150").replace("raw", "-300").replace("- ", "-")
         priority = sum(map(int, re.findall(r"-?\d+", in_digits)))
-        assert not POINTS["entered"] <= priority <= POINTS["before_rules"], name
+        assert not POINTS["entered"] <= priority < POINTS["passed"], name
