@@ -7,7 +7,8 @@ from actors.host.outcome import Outcome
 
 CHECK_EVERY = 30.0
 TUNNELS_ONLY_CHECK_EVERY = 120.0
-"""Replaces `CHECK_EVERY` on a host with only tunnels: no IPv4, shared subnets, exit nodes or access rules."""
+"""Replaces `CHECK_EVERY` on a host with only tunnels: no shared subnets, exit nodes or access rules. Netlink reports
+the loss of a route or an address, so those of IPv4 need no quicker timer."""
 RETRY_AFTER = 5.0
 """Seconds until the next check, if something could not be set up."""
 PAUSE_FACTOR = 20.0
@@ -51,7 +52,7 @@ def interval_after(outcome: Outcome, has_rules: bool) -> float:
     if outcome.applied.is_worth_retrying:
         return RETRY_AFTER
     plan = outcome.plan
-    has_routing = bool(plan.routes) or any(rule.priority != OWN_ADDRESS_RULE for rule in plan.rules)
+    has_routing = any(rule.priority != OWN_ADDRESS_RULE for rule in plan.rules)
     has_firewall_rules = plan.has_kill_switch or has_rules or bool(plan.openings)  # Accept rules in other firewalls.
     has_only_tunnels = not (has_routing or has_firewall_rules or plan.sysctls)
     return TUNNELS_ONLY_CHECK_EVERY if has_only_tunnels else CHECK_EVERY

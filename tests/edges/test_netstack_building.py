@@ -12,8 +12,9 @@ from smeg.edges.netstack import building
 from smeg.errors import LocalError
 from tests.helpers.left_out import need
 
-CONN = "vendor/golang.zx2c4.com/wireguard/conn"
-VENDOR_EMPTY_FILES = f'[ "$1" = mod ] && mkdir -p {CONN} && exec touch {CONN}/bind_std.go {CONN}/sticky_linux.go'
+CONN, TUN = "vendor/golang.zx2c4.com/wireguard/conn", "vendor/golang.zx2c4.com/wireguard/tun"
+PATCHED_FILES = f"{CONN}/bind_std.go {CONN}/sticky_linux.go {TUN}/tun_linux.go"
+VENDOR_EMPTY_FILES = f'[ "$1" = mod ] && mkdir -p {CONN} {TUN} && exec touch {PATCHED_FILES}'
 
 
 @pytest.mark.long

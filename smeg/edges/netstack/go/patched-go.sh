@@ -17,7 +17,7 @@ rm unpatched.go
 
 # edit FILE SED_SCRIPT. sed itself succeeds if a pattern matches nothing.
 edit() {
-  file=vendor/golang.zx2c4.com/wireguard/conn/$1
+  file=vendor/golang.zx2c4.com/wireguard/$1
   before=$(cat "$file")
   sed -i "$2" "$file"
   if [ "$(cat "$file")" = "$before" ]; then
@@ -29,21 +29,21 @@ edit() {
 # This script and unpatched.go can go when a plain `go test` passes bind_test.go with the locked wireguard-go.
 
 # After an IPv4 packet, the reused address has a length of 4, so the next IPv6 packet keeps 12 bytes of an earlier one.
-edit bind_std.go 's/copy(ua\.IP, as16\[:\])/copy(ua.IP[:16], as16[:])/'
+edit conn/bind_std.go 's/copy(ua\.IP, as16\[:\])/copy(ua.IP[:16], as16[:])/'
 
 # With GRO, a packet loses the local address that it was sent to. The reply then does not come from a floating IP.
-edit bind_std.go '/msgs\[n\]\.Addr = msg\.Addr/a\
+edit conn/bind_std.go '/msgs\[n\]\.Addr = msg\.Addr/a\
 msgs[n].NN = copy(msgs[n].OOB, msg.OOB[:msg.NN])'
 
 # That address or its route may be gone when the reply is sent. Like the kernel, use the best source then.
-edit bind_std.go '/^\tif retried {/i\
+edit conn/bind_std.go '/^\tif retried {/i\
 if to := endpoint.(*StdNetEndpoint); err != nil && len(to.src) > 0 {\
   err = s.Send(bufs, &StdNetEndpoint{AddrPort: to.AddrPort})\
 }'
 
 # The arrival interface may have no route back, and IPv4 then takes the sender for a neighbour. So the kernel chooses the
 # interface, unless an address is link-local. The endpoint keeps the index, by which wireguard-go notices a changed route.
-edit sticky_linux.go '/\*control = append(\*control, ep\.src\.\.\.)/a\
+edit conn/sticky_linux.go '/\*control = append(\*control, ep\.src\.\.\.)/a\
 if src := ep.SrcIP(); src.IsValid() && !src.IsLinkLocalUnicast() && !ep.DstIP().IsLinkLocalUnicast() {\
   info := unsafe.Pointer(&(*control)[unix.CmsgLen(0)])\
   if src.Is4() {\
@@ -52,6 +52,10 @@ if src := ep.SrcIP(); src.IsValid() && !src.IsLinkLocalUnicast() && !ep.DstIP().
     (*unix.Inet6Pktinfo)(info).Ifindex = 0\
   }\
 }'
+
+# This poll of the link's state would cause most wake-ups of an idle host. Netlink reports a link that comes up, but the
+# poll's outdated "down" may arrive after that, so it stays quick while it takes the link to be down.
+edit tun/tun_linux.go 's/time\.After(time\.Second)/time.After(map[int]time.Duration{down: time.Second, up: time.Minute}[last])/'
 
 if ! "${GO:-go}" "$@"; then
   [ ! -d testdata ] || cp -R testdata "$module" # Fuzzing saves a failing input there.
