@@ -47,7 +47,7 @@ program.main()
 PRINT_ANNOTATIONS = """
 import sys
 from actors import program
-program._use_one_malloc_arena = lambda: sys.exit(repr(sys.modules["actors.daemon"].run.__annotations__))
+program.use_one_arena = lambda: sys.exit(repr(sys.modules["actors.daemon"].run.__annotations__))
 program.main()
 """
 

@@ -10,13 +10,12 @@ another daemon has replaced that table, or no mesh interface is left. It exits w
 
 The arguments are the daemon's PID, the prefix of mesh interfaces, the main table, its exit chains (joined by commas),
 and the *guard chains*: a daemon never loads a table with such a chain without a copy. This file imports only the
-standard library, so that the process stays small.
+standard library, and not `re`, so that the process stays small.
 """
 
 import ctypes
 import errno
 import os
-import re
 import select
 import signal
 import socket
@@ -29,7 +28,6 @@ from contextlib import suppress
 LIFT_SIGNAL = signal.SIGUSR1
 _LIBRARY = "libnftables.so.1"
 _READ_BYTES = 65536
-_COPY_NAME = re.compile(r"(.+)\.(\d+)\.held")
 # From linux/netlink.h, linux/rtnetlink.h and linux/netfilter/nf_tables.h.
 _NETLINK_NETFILTER = 12
 _RTMGRP_LINK = 1 << 0
@@ -51,8 +49,9 @@ def copy_name(table: str, holder: int) -> str:
 
 def parse_copy_name(name: str) -> tuple[str, int]:
     """The inverse of `copy_name`. "" and 0 for the name of another table."""
-    found = _COPY_NAME.fullmatch(name)
-    return (found[1], int(found[2])) if found else ("", 0)
+    table, _, holder = name.removesuffix(".held").rpartition(".")
+    is_copy = name.endswith(".held") and table and holder.isdecimal()
+    return (table, int(holder)) if is_copy else ("", 0)
 
 
 def table_handles() -> dict[str, int]:
@@ -123,11 +122,18 @@ def main() -> None:
         return
     for command in _commands():
         _reply(nftables.run(command))
+        _release_free_memory()
 
     # An inherited pipe would keep the daemon's parent waiting.
     if stat.S_ISFIFO(os.fstat(sys.stderr.fileno()).st_mode):
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())
     _hold_as_orphan(nftables, interface_prefix, guard_chains, lifts)
+
+
+def _release_free_memory() -> None:
+    """Otherwise glibc would keep what the largest table needed while it was parsed. musl lacks this function."""
+    if malloc_trim := getattr(ctypes.CDLL(None), "malloc_trim", None):
+        malloc_trim(ctypes.c_size_t(0))
 
 
 def _commands() -> Iterator[bytes]:

@@ -20,7 +20,7 @@ class _ReplacedFileGuard:
     def __init__(self, packages: Sequence[str]) -> None:
         self._packages = packages
         folders = [folder for package in packages for folder in sys.modules[package].__path__]
-        self._stamps = {file: _stamp(file) for folder in folders for file in _source_files(folder)}
+        self._stamps = {_stamp(file) for folder in folders for file in _source_files(folder)}
 
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
@@ -32,7 +32,7 @@ class _ReplacedFileGuard:
                 continue
             spec = finder.find_spec(fullname, path, target)
             if spec:
-                if spec.origin is not None and _stamp(spec.origin) != self._stamps.get(spec.origin):
+                if spec.origin is not None and _stamp(spec.origin) not in self._stamps:
                     raise ImportError(f"{spec.origin} has changed", name=fullname)
                 return spec
         return None
@@ -44,9 +44,10 @@ def _source_files(folder: str) -> Iterator[str]:
         yield from (f"{path}/{name}" for name in names if name.endswith(".py"))
 
 
-def _stamp(file: str) -> tuple[int, int, int]:
+def _stamp(file: str) -> int:
+    """A hash, because the values themselves would take 0.4 MiB for all files."""
     status = os.stat(file)
-    return status.st_ino, status.st_size, status.st_mtime_ns
+    return hash((file, status.st_ino, status.st_size, status.st_mtime_ns))
 
 
 def refuse_replaced_files(*packages: str) -> None:

@@ -1,10 +1,25 @@
-"""Makes imports take less memory. Both functions concern the whole process, so call them only at its start."""
+"""Makes imports take less memory. These functions concern the whole process, so call them only at its start."""
 
 import sys
 from collections.abc import Sequence
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec, module_from_spec
 from types import FunctionType, ModuleType
+
+_BUILT_IN_HASHES = ("_blake2", "_md5", "_sha1", "_sha2", "_sha3")
+_COMPRESSORS = ("_bz2", "_lzma", "_zstd")
+
+
+def skip_optional_libraries() -> None:
+    """Keep the standard library from loading C libraries that it can do without, unless they are loaded already.
+
+    `shutil` and `tarfile` then know no compression but gzip. `hashlib` and `hmac` use Python's own algorithms instead
+    of OpenSSL's, and lack `scrypt` and `pbkdf2_hmac`. `ssl` still works.
+    """
+    # Some distributions build Python without its own algorithms.
+    has_own_hashes = all(map(find_spec, _BUILT_IN_HASHES))
+    for name in (*_COMPRESSORS, "_hashlib") if has_own_hashes else _COMPRESSORS:
+        sys.modules.setdefault(name, None)  # type: ignore[arg-type]  # None makes the import raise `ImportError`.
 
 
 def skip_init_of(package: str) -> None:
@@ -14,7 +29,8 @@ def skip_init_of(package: str) -> None:
 
 
 def drop_function_annotations(*packages: str) -> None:
-    """From now on, the functions and methods in a module of these packages lose their annotations after its import.
+    """From now on, the functions and methods in a module of these packages lose their annotations after its import,
+    and the module loses its docstring.
 
     Python keeps a second function and its code for each annotated function (PEP 649). Decorators still see the
     annotations. The fields of classes keep theirs, which msgspec and dataclasses need.
@@ -43,6 +59,7 @@ class _Loader(SourceFileLoader):
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
         _drop_annotations_in(module)
+        module.__doc__ = None
 
 
 def _drop_annotations_in(module: ModuleType) -> None:
