@@ -10,6 +10,7 @@ import pytest
 
 from tests.daemons.fresh import fresh
 from tests.daemons.natted import Nat
+from tests.helpers.closed_folders import show_to_all
 from tests.helpers.left_out import need
 from tests.helpers.nodes import GENEROUS, wait_for
 
@@ -64,13 +65,6 @@ def _behind(world, host, number, program, config, names=""):
     wait_for("the proxy listens", lambda: ":3128" in router.run(["ss", "-ltn"]).stdout, 10)
 
 
-def _show_to_all(host, folder):
-    """On this host, hide the rest of a closed parent, such as root's home around its Python."""
-    if closed := [parent for parent in Path(folder).parents if not parent.stat().st_mode & 1]:
-        script = 'at=$(mktemp -dp /run); mount --bind "$1" $at; mount -t tmpfs none "$2"; mkdir -p "$1"'
-        host.run(["sh", "-ec", script + '; mount --bind $at "$1"', "sh", str(folder), str(closed[-1])])
-
-
 class Unprivileged:
     def __init__(self, world, name):
         need("smeg-netstack", "curl", "setpriv")
@@ -78,7 +72,7 @@ class Unprivileged:
             pytest.skip("only root can become nobody")
         self.name, self.host = name, fresh(world, name)
         for folder in (sys.base_prefix, Path(__file__).parents[2]):
-            _show_to_all(self.host, folder)
+            show_to_all(self.host, folder)
         self.host.run(["sh", "-ec", f"install -d -o {NOBODY} /run/nobody; mount -t tmpfs none /dev/net"])
 
     def argv(self, script, uid=NOBODY):

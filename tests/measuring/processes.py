@@ -2,8 +2,10 @@
 
 import json
 import os
+import re
 import time
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from subprocess import TimeoutExpired
@@ -51,6 +53,25 @@ def wake_ups(pid: int) -> int:
 def resident_mib(pid: int) -> float:
     pages = int(Path(f"/proc/{pid}/statm").read_text().split()[1])
     return pages * os.sysconf("SC_PAGE_SIZE") / 2**20
+
+
+def joint_mib(pids: Iterable[int]) -> float:
+    """The resident memory of these processes together, with each page that they share counted once. Unlike the sum of
+    their PSS, it does not depend on which other processes use the same libraries."""
+    anonymous = 0
+    of_files: Counter[str] = Counter()
+    for pid in pids:
+        anonymous += _kib(Path(f"/proc/{pid}/smaps_rollup").read_text(), "Pss_Anon")
+        own: Counter[str] = Counter()
+        for mapping in re.split(r"\n(?=[0-9a-f]+-)", Path(f"/proc/{pid}/smaps").read_text()):
+            _, _, _, device, inode, *_ = mapping.split()
+            own[f"{device} {inode}"] += _kib(mapping, "Rss") - _kib(mapping, "Anonymous")
+        of_files |= own  # For each file, the process that has read most of it counts.
+    return (anonymous + of_files.total()) / 1024
+
+
+def _kib(smaps: str, field: str) -> int:
+    return int(smaps.partition(f"\n{field}:")[2].split()[0])
 
 
 def speed(client: Host, server: Host, address: str, seconds: int) -> float:
