@@ -8,8 +8,11 @@ from smeg.crdt.inventory import Inventory
 from smeg.crdt.store_views import inventory_of
 from smeg.documents.certificates import AdminCertificate, Role
 from smeg.documents.keys import NodeKey
+from smeg.documents.signing import Kind, read
 from smeg.documents.verifier import Verifier
+from smeg.errors import RemoteError
 from smeg.model.storage.journal import Past
+from smeg.util.replacing import replace
 
 _CACHED_DOCUMENTS, _CACHED_BYTES = 2**20, 2**28
 """The stores share most documents, which are thus verified only once."""
@@ -21,7 +24,7 @@ class Timeline:
     def __init__(self, mesh: str, own: NodeKey, past: Past, wall: int) -> None:
         self.mesh = mesh
         self.own = own
-        self.past = past
+        self.past = replace(past, replaced=tuple(filter(_is_needed_once_replaced, past.replaced)))
         self.wall = wall
         self.verifier = Verifier(_CACHED_DOCUMENTS, _CACHED_BYTES)
 
@@ -66,6 +69,14 @@ class Timeline:
         was_evicted = certified is not None and self.then is not None and self.then.roster.is_evicted(certified)
         leave = self.now.replica.leaves.get(node)
         return was_evicted or (leave is not None and leave.at < self.past.time and self.now.roster.is_removed(node))
+
+
+def _is_needed_once_replaced(raw: bytes) -> bool:
+    """An undo takes admins' decisions from `then`. Their other versions are most of a journal, and slow to parse."""
+    try:
+        return read(raw).kind is not Kind.REMOVE
+    except RemoteError:
+        return False
 
 
 def _signed_by_root(store: DocumentStore) -> set[bytes]:
