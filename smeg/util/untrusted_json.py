@@ -24,7 +24,8 @@ def parse_json(data: bytes) -> Any:
 def _cut_deep_parts(value: object) -> None:
     level: list[Any] = [value] if isinstance(value, list | dict) else []
     for _ in range(MAX_DEPTH - 1):
-        level = [container[key] for container in level for key in _keys_of_containers(container)]
+        contents = (each.values() if isinstance(each, dict) else each for each in level)
+        level = [item for items in contents for item in items if isinstance(item, (list, dict))]
     for container in level:
         for key in _keys_of_containers(container):
             container[key] = None

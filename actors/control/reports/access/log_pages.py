@@ -1,8 +1,9 @@
 """Selects one page of this node's connection log, as the answer to the question `connections`."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 from functools import cache
 from ipaddress import ip_address, ip_network
+from itertools import islice
 
 from smeg.acl.entities import Network
 from smeg.commands.connections import PAGE_ROWS, LoggedRow, LogPage, LogRequest
@@ -33,10 +34,13 @@ def log_page(log: ConnectionLog, request: LogRequest) -> LogPage:
     def is_wanted(source: str) -> bool:
         return not networks or any(ip_address(source) in network for network in networks)
 
-    attempts: Sequence[Attempt] = [each for each in log.attempts if is_wanted(each.source)]
+    attempts: Iterable[Attempt] = log.attempts
     if request.get("denied"):
-        attempts = [each for each in attempts if each.outcome != "passed"]
-    rest = attempts[request.get("skip", 0) :]
+        attempts = (each for each in attempts if each.outcome != "passed")
+    if networks:
+        attempts = (each for each in attempts if is_wanted(each.source))
+    skip = request.get("skip", 0)
+    rest = list(islice(attempts, skip, skip + PAGE_ROWS + 1))  # The extra row tells whether there are more.
     return {
         "not_recorded": log.not_recorded,
         "covers": log.covers,

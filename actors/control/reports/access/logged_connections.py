@@ -28,6 +28,15 @@ class _Judged(Struct, frozen=True):
     """Those of the row's services that the rules allow. A row without a port stands for all services."""
 
 
+class _Pair(Struct, frozen=True):
+    """The names of a row's two ends."""
+
+    source: str
+    destination: str
+    reached: Services | None
+    """All that the rules allow between them. None if no rule is about them."""
+
+
 class LogJudge:
     """Judges the log of the member `node` by one set of rules. `last_holders` names the addresses that nobody has."""
 
@@ -39,6 +48,8 @@ class LogJudge:
         self._node = node
         own = access.member_indexes.get(node)
         self._mesh_networks = access.entities[own].mesh_networks if own is not None else ()
+        self._pairs: dict[tuple[str, str, bool], _Pair | None] = {}
+        """By source, destination, and whether the connection has failed."""
 
     def named(self, rows: Iterable[LoggedRow]) -> list[ConnectionRow]:
         return [judged.row for judged in map(self._judge, rows) if judged is not None]
@@ -57,27 +68,21 @@ class LogJudge:
             yield {**before.row, "result": "unknown"} if after.allowed else before.row
 
     def _judge(self, row: LoggedRow) -> _Judged | None:
-        address = _host(row["source"])
         services = _services(row)
-        if address is None or not services:
+        if not services:
             return None
-        source = self._source(address)
-        destination = self._destination(source, row)
-        if destination is None:
+        # A log has many ports for each pair of addresses, and resolving these is most of the work.
+        key = row["source"], row["destination"], row["outcome"] == "failed"
+        if key not in self._pairs:
+            self._pairs[key] = self._pair(row)
+        pair = self._pairs[key]
+        if pair is None:
             return None
 
-        is_elsewhere = destination is self._internet and self._node not in destination.entity.via
-        allowed = services
-        has_gone_end = destination.index is None or (source.index is None and self._was_in_mesh(address))
-        if has_gone_end:
-            allowed = ()
-        elif not is_elsewhere and not (self._is_open and source.index is None):
-            reached = self._evaluator.verdict(source, destination, services).reached
-            allowed = intersection(services, reached)
-
+        allowed = services if pair.reached is None else intersection(services, pair.reached)
         named: ConnectionRow = {
-            "from": _name(source),
-            "to": ELSEWHERE if is_elsewhere else _name(destination),
+            "from": pair.source,
+            "to": pair.destination,
             "port": str(services[0]) if row["destination"] else "",
             "result": "allowed" if row["outcome"] == "passed" else "unknown",
             "age": min(max(row["age"], 0), _MAX_AGE_SECONDS),
@@ -85,6 +90,24 @@ class LogJudge:
         if row["outcome"] == "failed":
             named["result"] = "blocked" if allowed else "denied"
         return _Judged(named, allowed)
+
+    def _pair(self, row: LoggedRow) -> _Pair | None:
+        address = _host(row["source"])
+        if address is None:
+            return None
+        source = self._source(address)
+        destination = self._destination(source, row)
+        if destination is None:
+            return None
+
+        is_elsewhere = destination is self._internet and self._node not in destination.entity.via
+        reached: Services | None = None
+        has_gone_end = destination.index is None or (source.index is None and self._was_in_mesh(address))
+        if has_gone_end:
+            reached = ()
+        elif not is_elsewhere and not (self._is_open and source.index is None):
+            reached = self._evaluator.verdict(source, destination, EVERYTHING).reached
+        return _Pair(_name(source), ELSEWHERE if is_elsewhere else _name(destination), reached)
 
     def _was_in_mesh(self, address: Network) -> bool:
         """For an address that nobody has. After a restart, the IPv4 address of an evicted member has no last holder."""
