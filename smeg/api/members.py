@@ -11,7 +11,6 @@ from smeg.client import inventories
 from smeg.client.member_query import MAX_EXPRESSION_CHARACTERS
 from smeg.client.member_reports import MemberReport, MemberReports, find_member
 from smeg.client.owners import EvictedOwner, access_to_end, end_access
-from smeg.client.questions import ask_each
 from smeg.client.users import Usage, users_of
 from smeg.commands.declaration import Http
 from smeg.commands.members import MEMBERS
@@ -69,7 +68,7 @@ def member_reports(daemon: Daemon, arguments: InMesh) -> Reports:
     """Ask all members for their problems and exit nodes, like `status --all`. Needs an admin key on this node."""
     source = MemberReports(daemon.ask, arguments["mesh"])
     members = source.members_with(())
-    reports = dict(ask_each(members, lambda node: source.of(members[node])))
+    reports = {report["node"]: report for report in source.of_each(members)}
     return {"members": [reports[node] for node in members]}
 
 

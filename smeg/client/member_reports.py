@@ -3,10 +3,11 @@
 A member can send any string. So each one is only looked up, in this machine's catalogue or list of members.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from itertools import islice
 from typing import TypedDict
 
-from smeg.client.questions import ask_member
+from smeg.client.questions import ask_each, ask_member
 from smeg.commands.declaration import Ask, Call
 from smeg.commands.details import SHOW
 from smeg.commands.member_report import MEMBER_REPORT, Report, ReportedPath
@@ -98,6 +99,18 @@ class MemberReports:
         if not found:
             raise LocalError("unknown-node", "no member matches", "`smeg-cli members` shows the tags")
         return found
+
+    def of_each(self, members: Mapping[str, MemberRow]) -> Iterator[MemberReport]:
+        """The reports as they arrive. `members` is by id. Those that need no admin key come last, so that no report
+        precedes the error of a non-admin."""
+        others = {node: row for node, row in members.items() if not row["self"]}
+        may_answer = {node: row for node, row in others.items() if row["presence"] != "offline"}
+        # If all are offline, one question still finds out whether this node may ask.
+        asked = may_answer or dict(islice(others.items(), 1))
+        for _, report in ask_each(asked, lambda node: self.of(asked[node])):
+            yield report
+        yield from (_missing(row, "offline") for node, row in others.items() if node not in asked)
+        yield from (self.of(row) for row in members.values() if row["self"])
 
     def of(self, member: MemberRow, path_to: MemberRow | None = None) -> MemberReport:
         """A missing answer is a report that says why."""

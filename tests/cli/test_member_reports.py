@@ -22,12 +22,15 @@ class Desk(CliSettings):
     def __init__(self, as_json: bool = False, **answers: dict | str) -> None:
         super().__init__(json=as_json)
         self.answers = answers
+        self.asked = []
 
     def ask(self, call, /, timeout=0.0):
         rows = {
             name: {"node": f"id-{name}", "name": name, "address": name, "self": name == "desk", "tags": [name]}
             for name in self.answers
         }
+        for name, row in rows.items():
+            row["presence"] = "offline" if name.startswith("off") else "online"
         if call.name == MEMBER_REPORT.name:
             return self.answers["desk"]
         if call.name == "why":
@@ -37,6 +40,7 @@ class Desk(CliSettings):
             return {"members": list(rows.values())}
         if call.name == "show":
             return {"mesh": {"id": "home", "name": "home"}, "member": rows.get(call.arguments["name"])}
+        self.asked.append(call.arguments["node"])
         answer = self.answers[call.arguments["node"].removeprefix("id-")]
         if isinstance(answer, str):
             raise LocalError(answer, "no answer")
@@ -63,6 +67,20 @@ def test_a_missing_answer_is_never_healthy(capsys, error, answer, exit_status):
     ]
     with pytest.raises(SmegError):
         status_of_member(desk, None, "pc")
+
+
+def test_members_that_are_known_to_be_offline_are_not_asked(capsys):
+    desk = Desk(off1="peer-offline", pc=HEALTHY, off2="peer-offline")
+    assert status_of_all(desk, "home", ()) == 0
+    assert "2 offline, 1 healthy" in capsys.readouterr().out
+    assert desk.asked == ["id-pc"]
+
+
+def test_a_machine_that_may_not_ask_is_told_so_although_all_others_are_offline(capsys):
+    desk = Desk(desk=HEALTHY, off1="not-an-admin", off2="not-an-admin")
+    with pytest.raises(SmegError):
+        status_of_all(desk, "home", ())
+    assert (desk.asked, capsys.readouterr().out) == (["id-off1"], "")
 
 
 def test_the_table_names_each_problem_and_counts_the_states(capsys):

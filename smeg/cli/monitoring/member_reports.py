@@ -12,7 +12,6 @@ from smeg.cli.program import UNHEALTHY
 from smeg.cli.settings import CliSettings
 from smeg.client.member_reports import MemberReport, MemberReports, find_member
 from smeg.client.member_verdicts import MemberVerdict
-from smeg.client.questions import ask_each
 from smeg.commands.members import MemberRow
 
 _ERASE_LINE = "\r\x1b[K"
@@ -66,20 +65,12 @@ def _with_progress(source: MemberReports, members: Mapping[str, MemberRow]) -> I
 
     try:
         show(f"asking {len(members)} members")
-        for count, report in enumerate(_reports(source, members), 1):
+        for count, report in enumerate(source.of_each(members), 1):
             show("")
             yield report
             show(f"asked {count} of {len(members)} members")
     finally:
         show("")
-
-
-def _reports(source: MemberReports, members: Mapping[str, MemberRow]) -> Iterator[MemberReport]:
-    """This node comes last. It answers without an admin key, so its row would precede the error of a non-admin."""
-    others = [node for node, row in members.items() if not row["self"]]
-    for _, report in ask_each(others, lambda node: source.of(members[node])):
-        yield report
-    yield from (source.of(row) for row in members.values() if row["self"])
 
 
 def _show_summary(reports: Sequence[MemberReport]) -> None:
