@@ -33,7 +33,7 @@ COMMANDS = {
     "Networks": (
         CommandEntry("share", "network.subnets", "Be a subnet router for NETWORK, such as 192.168.1.0/24."),
         CommandEntry("unshare", "network.subnets", "Stop sharing NETWORK."),
-        CommandEntry("shares", "network.subnets", "List shared subnets, and who serves each service."),
+        CommandEntry("shares", "network.share_list", "List shared subnets, and who serves each service."),
         CommandEntry("exit", "network.exits", "Use another member as an exit node, or be one for others."),
         CommandEntry("bridge", "network.bridges", "Route IPv6 between meshes that this machine is in."),
         CommandEntry("name", "network.dns_records", "Manage DNS records and split DNS."),
@@ -53,7 +53,7 @@ COMMANDS = {
     ),
     "Troubleshooting": (
         CommandEntry("doctor", "diagnostics.doctor", "Check this host for problems that affect a mesh."),
-        CommandEntry("ping", "diagnostics.paths", "Ping a machine, and show whether the path is direct or relayed."),
+        CommandEntry("ping", "diagnostics.ping", "Ping a machine, and show whether the path is direct or relayed."),
         CommandEntry("why", "diagnostics.paths", "Explain how packets reach a name or an address, or why they do not."),
         CommandEntry("routes", "diagnostics.routes", "List the routes that members advertise, and which are used."),
         CommandEntry("report", "diagnostics.bug_report", "Collect diagnostics for a bug report in FILE."),

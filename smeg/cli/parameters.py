@@ -16,7 +16,7 @@ import click
 
 from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.commands.declaration import Call, Fields
-from smeg.commands.members import MEMBERS, MemberList
+from smeg.commands.members import MACHINE_NAMES, MachineNames
 from smeg.commands.meshes import DORMANT_MESHES, LIST_MESHES, MeshRow
 from smeg.commands.node import STATUS
 from smeg.commands.values import SHORT_ID_LENGTH, ProblemRow
@@ -122,16 +122,20 @@ def _chosen_meshes(context: click.Context) -> list[str]:
     return [mesh] if isinstance(mesh, str) else _mesh_names(context)
 
 
-def _member_lists(context: click.Context) -> list[MemberList]:
-    return [_ask_for_completion(context, MEMBERS({"mesh": mesh})) for mesh in _chosen_meshes(context)]
+def _machine_names(context: click.Context) -> list[MachineNames]:
+    return [_ask_for_completion(context, MACHINE_NAMES({"mesh": mesh})) for mesh in _chosen_meshes(context)]
 
 
 def _member_names(context: click.Context) -> list[str]:
-    return [row["name"] for response in _member_lists(context) for row in response["members"]]
+    return [name for each in _machine_names(context) for name in each["members"]]
 
 
 def _device_names(context: click.Context) -> list[str]:
-    return [device["name"] for response in _member_lists(context) for device in response["statics"]]
+    return [name for each in _machine_names(context) for name in each["devices"]]
+
+
+def _member_and_device_names(context: click.Context) -> list[str]:
+    return [name for each in _machine_names(context) for name in (*each["members"], *each["devices"])]
 
 
 def _token_ids(context: click.Context) -> list[str]:
@@ -168,7 +172,7 @@ class _MeshName(KnownName):
 MESH = _MeshName(_mesh_names)
 NODE = KnownName(_member_names)
 DEVICE = KnownName(_device_names)
-NODE_OR_DEVICE = KnownName(lambda context: _member_names(context) + _device_names(context))
+NODE_OR_DEVICE = KnownName(_member_and_device_names)
 _MACHINES = (NODE, DEVICE, NODE_OR_DEVICE)
 TOKEN_ID = KnownName(_token_ids)
 

@@ -17,6 +17,7 @@ from smeg.client.device_file_names import SPARE_SUFFIX, file_name
 from smeg.client.device_peers import DevicePeer, choose_peer
 from smeg.client.device_plan import FilePlan, plan_files
 from smeg.client.device_warnings import endpoint_warnings, notes, other_warnings
+from smeg.client.granting import may_be_admin
 from smeg.client.guests import (
     add_reach,
     check_newcomer,
@@ -25,7 +26,6 @@ from smeg.client.guests import (
     guest_destinations,
     guest_routes,
 )
-from smeg.client.inviting import may_be_admin
 from smeg.client.polling import poll_for, poll_with_backoff
 from smeg.client.rules_wait import await_guests_left_out
 from smeg.client.wg_quick import DeviceFile

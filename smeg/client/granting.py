@@ -70,3 +70,10 @@ def _only_admin_if_offline(ask: Ask, mesh: str) -> str | None:
 
 def _is_inactive(ask: Ask, mesh: str) -> bool:
     return any(row["id"] == mesh and row["state"] != "active" for row in ask(STATUS({}))["meshes"])
+
+
+def may_be_admin(ask: Ask, mesh: str) -> bool:
+    """False only if this node is certainly no admin. Check it before inviting: the daemon logs each failed command."""
+    admin_list = ask(ADMIN_LIST({"mesh": mesh}))
+    # `root` says that this node has the mesh's root key. An admin whose node is unknown may be this node.
+    return admin_list["root"] or any(admin["self"] or not admin["node"] for admin in admin_list["admins"])

@@ -8,7 +8,6 @@ from smeg.client.codes.code_offering import offer_token, request_port_mapping
 from smeg.client.codes.short_codes import Code, easiest_endpoint, lan_endpoint
 from smeg.client.guests import add_reach
 from smeg.client.rules_wait import await_guests_left_out
-from smeg.commands.admins import ADMIN_LIST
 from smeg.commands.declaration import Ask
 from smeg.commands.invitations import (
     CANCEL_TOKEN,
@@ -106,13 +105,6 @@ def _own_endpoints(ask: Ask, mesh: str) -> list[Endpoint]:
 def _uses_port_mapping(ask: Ask) -> bool:
     """Whether the configuration lets smeg-node ask the router for ports. The actor `port-mapping` exists only then."""
     return any(each["name"] == "port-mapping" for each in ask(STATUS({}))["actors"])
-
-
-def may_be_admin(ask: Ask, mesh: str) -> bool:
-    """False only if this node is certainly no admin. Check it before inviting: the daemon logs each failed command."""
-    admin_list = ask(ADMIN_LIST({"mesh": mesh}))
-    # `root` says that this node has the mesh's root key. An admin whose node is unknown may be this node.
-    return admin_list["root"] or any(admin["self"] or not admin["node"] for admin in admin_list["admins"])
 
 
 def may_belong_to_code(token: TokenRow) -> bool:

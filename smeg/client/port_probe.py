@@ -5,14 +5,11 @@ The CLI connects with its user's privileges. The daemon never connects, because 
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Literal, TypedDict
 
-from smeg.acl.entities import as_network
-from smeg.acl.parser import INTERNET
 from smeg.acl.services import read_service
 from smeg.client.network_namespace import shares_namespace_with_daemon
 from smeg.client.overlay import Overlay
-from smeg.client.verdicts import Explained, check_connection
+from smeg.client.verdicts import ConnectAttempt, Explained, PortProbeResult, check_connection, without_probe
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.routes import WHY, Trace
@@ -25,25 +22,9 @@ CONNECT_SECONDS = 5.0
 _PING_TIMEOUT_SECONDS = 2.0
 
 
-class ConnectAttempt(TypedDict):
-    address: str
-    port: int
-    result: Literal["answers", "refused", "no answer", "failed"]
-    error: str
-    """The `strerror` text if the result is `failed`, such as "No route to host"."""
-
-
-class PortProbeResult(Explained):
-    tried: list[ConnectAttempt]
-    """One attempt for each address of the destination. Empty if nothing was sent."""
-    problem: str
-    """Why packets do not reach the destination through the mesh, regardless of the access rules."""
-    hint: str
-
-
 def probe_port(ask: Ask, connection: Connection, verdict: Explained) -> PortProbeResult:
     """Add the result of a real connection to the verdict of the access rules (ACL), if the source is this machine."""
-    result: PortProbeResult = {**verdict, "tried": [], "problem": "", "hint": ""}
+    result = without_probe(verdict)
     if verdict.get("unserved"):
         return {**result, "hint": "an admin can change the service's ports with `smeg-cli name add --replace`"}
     source = connection.get("source")
@@ -119,6 +100,10 @@ def _try_connect(overlay: Overlay, address: str, port: int) -> ConnectAttempt:
 
 def _failure_hint(overlay: Overlay, verdict: Allowed, attempts: Sequence[ConnectAttempt], is_member: bool) -> str:
     """The possible causes of the failed attempts. May ping a member, to tell a filtered port from a dead host."""
+    # Imported late: they load most of the daemon's model, which takes longer than the rest of `why`.
+    from smeg.acl.entities import as_network
+    from smeg.acl.parser import INTERNET
+
     has_name = verdict["to"] != INTERNET and as_network(verdict["to"]) is None  # A member, a device or a service.
     target = verdict["to"] if has_name else attempts[0]["address"]
     results = {each["result"] for each in attempts}

@@ -2,7 +2,15 @@
 
 from smeg.client.polling import poll_with_backoff
 from smeg.commands.declaration import Ask
-from smeg.commands.rules import GUEST_FILTERS, RULES_LOADED, RULES_PROGRESS, AppliedRules, LaggingMembers, RulesProgress
+from smeg.commands.rules import (
+    GUEST_FILTERS,
+    NOT_ENFORCED,
+    RULES_LOADED,
+    RULES_PROGRESS,
+    AppliedRules,
+    LaggingMembers,
+    RulesProgress,
+)
 from smeg.commands.values import problem_row
 from smeg.edges.system.commands import find_program
 from smeg.errors import LocalError, Problem
@@ -13,7 +21,6 @@ STALE_PROBLEM_SECONDS = 2.0
 """For this long, a problem may still be about the previous rules."""
 SHARE_OF_TRIAL = 0.1
 """The part of a trial that the wait for members may take. The user needs the rest, to test and confirm the rules."""
-NOT_ENFORCED = "rules-not-enforced"
 _SEE_STATUS = "see `smeg-cli rules status`"
 
 

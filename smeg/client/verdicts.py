@@ -84,3 +84,23 @@ def _path_remark(pair: AccessVerdict) -> str:
     if source and carriers and source not in carriers:
         return f"the path was not checked; an admin can ask for it with `--on {pair['from']}`"
     return ""
+
+
+class ConnectAttempt(TypedDict):
+    address: str
+    port: int
+    result: Literal["answers", "refused", "no answer", "failed"]
+    error: str
+    """The `strerror` text if the result is `failed`, such as "No route to host"."""
+
+
+class PortProbeResult(Explained):
+    tried: list[ConnectAttempt]
+    """One attempt for each address of the destination. Empty if nothing was sent."""
+    problem: str
+    """Why packets do not reach the destination through the mesh, regardless of the access rules."""
+    hint: str
+
+
+def without_probe(verdict: Explained) -> PortProbeResult:
+    return {**verdict, "tried": [], "problem": "", "hint": ""}

@@ -281,6 +281,17 @@ MEMBERS = Command(
 )  # fmt: skip
 
 
+class MachineNames(TypedDict):
+    members: list[str]
+    devices: list[str]
+
+
+MACHINE_NAMES = Command(
+    "machine-names", InMesh, MachineNames, "Only the names of a mesh's members and devices, for tab completion.",
+    actor="control", access="viewers", requires=("members",),
+)  # fmt: skip
+
+
 class IdentifyRequest(InMesh):
     node: NodeRef
     devices: NotRequired[bool]

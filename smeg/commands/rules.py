@@ -23,6 +23,7 @@ from smeg.commands.values import (
     ProblemRow,
 )
 
+NOT_ENFORCED = "rules-not-enforced"
 MAX_TRIAL_SECONDS = 24 * 3600
 MAX_RULES_VERSION = 10**15 - 1
 """The highest version that the comment `# version:` in a rules file may name."""

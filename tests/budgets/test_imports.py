@@ -116,7 +116,8 @@ def test_commands_that_only_list_leave_the_code_of_the_daemon_alone(world: World
     host.start(["smeg-node", "--config", "node.yaml"])
     wait_for("the daemon answers", lambda: daemon_answers(host), 10)
     ask_daemon(host, "new-mesh", name="home")
-    for line in ("device list", "name list", "list-tokens", "owners", "history", "status --socket /run/home/none"):
+    lists = ("device list", "name list", "list-tokens", "owners", "history", "shares", "rules show", "why 192.0.2.1")
+    for line in (*lists, "status --socket /run/home/none"):
         command = ["smeg-cli", "--timeout", f"{GENEROUS:g}", *line.split()]
         result = host.run(command, env=VERBOSE, timeout=GENEROUS, check=False)
         loaded = set(re.findall(r"import '([\w.]+)' #", result.stderr))

@@ -21,7 +21,7 @@ from tests.helpers.canned_daemon import CannedDaemon
 @pytest.fixture
 def daemon(daemon: CannedDaemon) -> CannedDaemon:
     daemon.answers["list-meshes"] = {"meshes": [{"name": "paris"}, {"name": "lyon"}, {"name": "ev il;rm"}]}
-    daemon.answers["members"] = {"members": [{"name": "one"}, {"name": "other"}, {"name": "two"}]}
+    daemon.answers["machine-names"] = {"members": ["one", "other", "two"], "devices": []}
     return daemon
 
 
@@ -70,7 +70,7 @@ def test_meshes_and_members_are_completed_by_asking_the_daemon(daemon: CannedDae
 def test_the_only_mesh_can_be_left_out(daemon: CannedDaemon, typed: str, expected: list[str]) -> None:
     """For a file, the shell gets the typed text back, and completes it itself."""
     daemon.answers["list-meshes"] = {"meshes": [{"name": "paris"}]}
-    daemon.answers["members"] = {"members": [{"name": "one"}, {"name": "other"}], "statics": [{"name": "phone"}]}
+    daemon.answers["machine-names"] = {"members": ["one", "other"], "devices": ["phone"]}
     daemon.answers["list-tokens"] = {"tokens": [{"id": "mfrggzdfmztw", "state": "valid"}]}
     assert completed(f"smeg-cli --socket SOCKET {typed}", 2 + len(typed.split(" ")), daemon.path) == expected
 

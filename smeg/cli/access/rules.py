@@ -9,12 +9,10 @@ import sys
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from tempfile import mkstemp
 
 import click
 
 from smeg.cli import output
-from smeg.cli.access.connections import show_breakage
 from smeg.cli.access.reviewed_files import (
     NO_MESH,
     file_argument,
@@ -37,16 +35,15 @@ from smeg.cli.parameters import Duration, mesh_argument, offline_option
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, shared_options, show_done, show_warning, with_settings
 from smeg.cli.reach import reach_text
 from smeg.cli.settings import CliSettings
-from smeg.client.connections import breakage
-from smeg.client.granting import not_an_admin
-from smeg.client.inviting import may_be_admin
+from smeg.client.granting import may_be_admin, not_an_admin
 from smeg.client.rules_undo import restoring_request
-from smeg.client.rules_wait import NOT_ENFORCED, await_enforcement
 from smeg.commands.rules import (
     MAX_TRIAL_SECONDS,
+    NOT_ENFORCED,
     PREVIOUS_RULES,
     RULES,
     RULES_APPLY,
+    RULES_BRIEF,
     RULES_CONFIRM,
     RULES_REMOVE,
     RULES_UNDO,
@@ -145,6 +142,10 @@ def diff(settings: CliSettings, mesh: str, file: str, rebind: tuple[str, ...]) -
 
     On an admin, it also asks the affected members which connections of the last week would break.
     """
+    # Imported late: they load the catalogue of problems.
+    from smeg.cli.access.connections import show_breakage
+    from smeg.client.connections import breakage
+
     text = _read_rules(file)
     result = check_rules(settings, mesh, text, _rebinding(rebind))
     if settings.machine_format is None:
@@ -239,6 +240,9 @@ def _await_and_show(
     trial: int | None = None,
 ) -> int:
     """Wait until the online members enforce the change, and show the outcome. Returns the exit status."""
+    # Imported late: it loads subprocess and msgspec.
+    from smeg.client.rules_wait import await_enforcement
+
     result = await_enforcement(settings.ask, mesh, applied, trial)
     settings.show(result, show)
     if "warning" in result:
@@ -372,6 +376,9 @@ def _apply_previous(settings: CliSettings, mesh: str, yes: bool, offline: bool) 
 
 def _save(text: str) -> str:
     """Write rules to a new temporary file, and return its name."""
+    # Imported late: it loads three compression libraries.
+    from tempfile import mkstemp
+
     descriptor, name = mkstemp(prefix="rules-", suffix=".yaml")
     with open(descriptor, "w", encoding="utf-8") as file:
         file.write(text)
@@ -394,10 +401,11 @@ def remove(settings: CliSettings, mesh: str, offline: bool) -> int:
 @with_settings
 def show(settings: CliSettings, mesh: str, lost: bool) -> None:
     """Print the rules as YAML, which `apply` can read."""
-    result = settings.ask(RULES({"mesh": mesh}))
     if lost:
-        settings.show({"lost": result["lost"]}, lambda _: _show_lost(result["lost"]))
+        overwritten = settings.ask(RULES({"mesh": mesh}))["lost"]
+        settings.show({"lost": overwritten}, lambda _: _show_lost(overwritten))
     else:
+        result = settings.ask(RULES_BRIEF({"mesh": mesh}))
         settings.show({"version": result["version"], "text": result["text"]}, lambda _: _show_text(result["text"]))
 
 

@@ -19,7 +19,6 @@ from smeg.commands.rules import (
     OpenConnection,
     RulesChange,
 )
-from smeg.edges.system.processes import ssh_login
 from smeg.errors import LocalError
 from smeg.util.notation import first_few
 
@@ -41,6 +40,9 @@ def check_rules(settings: CliSettings, mesh: str, text: str, options: BindingOpt
 
 def own_connection() -> OpenConnection:
     """The user's ssh session, if there is one."""
+    # Imported late: `rules show` and `rules status` need neither ctypes nor libsodium.
+    from smeg.edges.system.processes import ssh_login
+
     login = ssh_login()
     return {"client": str(login.client), "server": str(login.server), "port": login.port} if login else {}
 

@@ -1,7 +1,5 @@
-"""Implements `smeg-cli why`, which shows the hops of a packet or the access rule that allows it, and `ping`."""
+"""Implements `smeg-cli why`, which shows the hops of a packet or the access rule that allows it."""
 
-import signal
-import subprocess
 import sys
 
 import click
@@ -9,24 +7,13 @@ import click
 from smeg.cli.monitoring.details import path_fields
 from smeg.cli.output import ago, cell_text, print_labelled, print_message, sanitise, show_fields, show_rows
 from smeg.cli.parameters import NODE, NODE_OR_DEVICE, MeshArgument
-from smeg.cli.program import FAILED, report, with_settings
+from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
-from smeg.client.denials import denial_of_everything, denial_of_ping
+from smeg.client.denials import denial_of_everything
 from smeg.client.outside_names import by_name_or_its_address
-from smeg.client.overlay import Overlay
-from smeg.client.pings import (
-    PingSummary,
-    ping_command,
-    ping_destination,
-    ping_without_kernel,
-    summarise,
-    without_repeats,
-)
-from smeg.client.port_probe import PortProbeResult, probe_port
-from smeg.client.verdicts import Explained, check_connection
+from smeg.client.verdicts import Explained, PortProbeResult, check_connection, without_probe
 from smeg.commands.routes import WHY, Trace
 from smeg.commands.rules import Connection
-from smeg.edges.system.argument_types import BoundedInt
 
 
 @click.command()
@@ -72,7 +59,13 @@ def _explain_on_member(settings: CliSettings, node: str, destination: str, port:
 def _explain_access(settings: CliSettings, source: str | None, destination: str, port: str | None) -> None:
     def check(to: str) -> PortProbeResult:
         connection: Connection = {"source": source, "destination": to, "port": port}
-        return probe_port(settings.ask, connection, check_connection(settings.ask, connection))
+        verdict = check_connection(settings.ask, connection)
+        if port is None:
+            return without_probe(verdict)
+        # Imported late: it loads the proxy client.
+        from smeg.client.port_probe import probe_port
+
+        return probe_port(settings.ask, connection, verdict)
 
     result, notes = by_name_or_its_address(settings.ask, check, destination)
     result["notes"] = [*notes, *result["notes"]]
@@ -176,73 +169,3 @@ def _show_port_test(result: PortProbeResult) -> None:
         print_labelled("path", result["problem"], "yellow")
     if result["hint"] not in result.get("remedy", ""):
         print_labelled("hint", result["hint"], "cyan")
-
-
-@click.command()
-@click.argument("node", type=NODE_OR_DEVICE)
-@click.option("-c", "--count", type=BoundedInt(1, 10000), default=3, show_default=True,
-              help="How many packets to send.")  # fmt: skip
-@with_settings
-def ping(settings: CliSettings, node: str, count: int) -> int:
-    """Ping a machine, and show whether the path is direct or relayed.
-
-    NODE is a member, a device, a DNS record or an address. `smeg-cli why NODE` explains the path. The exit status is 1
-    if there is no reply.
-    """
-    path = settings.ask(WHY({"destination": node}))
-    if settings.machine_format is not None:
-        result = ping_destination(path, count, settings.ask)
-        settings.write(result)
-        return 0 if result["received"] else FAILED
-
-    if sys.stdout.isatty():
-        show_path_briefly(path)
-    else:
-        show_path(path)
-    if _show_pings(settings, path, count):
-        return 0
-    if denial := denial_of_ping(settings.ask, path):
-        report("problem", denial.message)
-        report("hint", denial.hint)
-    return FAILED
-
-
-def _show_pings(settings: CliSettings, path: Trace, count: int) -> bool:
-    """Returns whether there was a reply."""
-    proxy_socket = None if "interface" in path else Overlay(settings.ask).proxy_socket
-    if proxy_socket:
-        click.echo()
-        echoes = []
-        for echo in ping_without_kernel(proxy_socket, path, count):
-            click.echo(str(echo))
-            echoes.append(echo)
-        summary = summarise(echoes)
-        click.echo(_summary_line(summary))
-        return summary["received"] > 0
-
-    command = ping_command(path, count)
-    click.echo()
-    exit_status = _ping_at_terminal(command) if sys.stdout.isatty() else subprocess.call(command)
-    return exit_status == 0
-
-
-def _summary_line(summary: PingSummary) -> str:
-    """In the words of ping."""
-    counts = f"{summary['sent']} packets transmitted, {summary['received']} received"
-    if not summary["received"]:
-        return counts
-    return f"{counts}, rtt min/avg/max = {summary['least_ms']:.3f}/{summary['mean_ms']:.3f}/{summary['most_ms']:.3f} ms"
-
-
-def _ping_at_terminal(command: list[str]) -> int:
-    """Run ping, and show a repeated error only once. Returns its exit status."""
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
-        assert process.stdout is not None
-        try:
-            for line in without_repeats(process.stdout):
-                click.echo(line, nl=False)
-        except KeyboardInterrupt:
-            process.send_signal(signal.SIGINT)
-            click.echo(process.stdout.read(), nl=False)  # Its statistics.
-            raise
-    return process.returncode

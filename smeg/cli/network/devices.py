@@ -14,7 +14,6 @@ import click
 
 from smeg.cli.expiry_parameters import LASTS, Expiry
 from smeg.cli.mesh_of_machine import mesh_of_machine
-from smeg.cli.network_parameters import ordinary_tag
 from smeg.cli.output import Cell, ago, cell_text, local_time, show_rows, size_text
 from smeg.cli.parameters import DEVICE, NODE, mesh_argument, output_option, owner_option
 from smeg.cli.program import report, shared_options, show_done, show_warning, with_settings
@@ -37,6 +36,14 @@ from smeg.model.settings.owners import ordinary_tags
 if TYPE_CHECKING:
     from smeg.cli.network.device_files import FileValues
 
+
+def _ordinary_tag(text: str) -> str:
+    # Imported late: `device list` needs none of the configuration's parsers.
+    from smeg.cli.network_parameters import ordinary_tag
+
+    return ordinary_tag(text)
+
+
 _FILE_OPTIONS = (
     output_option("Write a file for the apps of Windows and macOS, such as laptop.conf."),
     click.option("--qr", is_flag=True, help="Show the QR code even in a pipe, or with --output."),
@@ -56,7 +63,7 @@ _FILE_OPTIONS = (
                  help="Add this other peer to the file. It takes over automatically while the first is down."),
     click.option("--spare", type=NODE, metavar="PEER",
                  help="Create a second WireGuard file for this other peer, as a fallback while the first is down."),
-    click.option("--tag", "tags", type=ordinary_tag, multiple=True, metavar="TAG",
+    click.option("--tag", "tags", type=_ordinary_tag, multiple=True, metavar="TAG",
                  help="An ACL tag for the device; can be repeated. Only an admin can assign tags."),
     owner_option,
     click.option("--public-key", metavar="KEY", help="The public key of a key pair generated on the device."),

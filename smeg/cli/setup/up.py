@@ -40,8 +40,7 @@ from smeg.client.accepted_domains import domains_for_newcomers, up_command
 from smeg.client.configuring import load_config
 from smeg.client.doctor.port_check import firewall_of_commands
 from smeg.client.doctor.run import commands_to_open_ports, lan_only_hint
-from smeg.client.granting import hint_with_admins
-from smeg.client.inviting import may_be_admin
+from smeg.client.granting import hint_with_admins, may_be_admin
 from smeg.client.ipv4 import own_ipv4
 from smeg.client.join_codes import new_join_code
 from smeg.client.rules_wait import await_missing_nftables
