@@ -77,6 +77,7 @@ def commands(rules: str) -> list[Command]:
         Command("owners", "", f"GET {mesh}/owners"),
         Command("rules status", "", f"GET {mesh}/rules"),
         Command("connections", "--on admin", f"GET {mesh}/members/admin/connections"),
+        Command("status --all", "", f"GET {mesh}/reports"),
         Command("routes", "", "GET /routes"),
         Command("shares", "", "GET /shares"),
         Command("name list", "", f"GET {mesh}/names"),
@@ -103,13 +104,14 @@ class Admin:
         self._launcher = launcher(checked_out(checkout))
         self._scale = scale
         address = str(self._host.address(4))
-        done = self._run("python", "-P", company.__file__, "/run/home/state", address, str(machines), str(scale))
+        done = self.run("python", "-P", company.__file__, "/run/home/state", address, str(machines), str(scale))
         if done.returncode != 0:
             raise LocalError("command-failed", done.stderr)
         (self._host.folder / "rules.yaml").write_text(company.rules(machines, scale, port=443))
         (self._host.folder / "setup.yaml").write_text("splitDns: {lan: m0}")
         self.node = Node(self._host, world.wireguard(), heartBeatInterval=None)
         self.node.launch(*self._launcher)
+        self.started = time.monotonic()
 
     def prepare(self) -> None:
         """Wait until the daemon knows that the others are offline, and add the services."""
@@ -129,12 +131,21 @@ class Admin:
 
     def by_command_line(self, command: Command) -> float:
         """Raises `LocalError` if the command fails."""
-        before = self._cpu_seconds()
+        before = self.cpu_seconds()
         done = self._cli(*command.name.split(), *command.arguments.split())
         self._await_rest()
         if done.returncode not in (0, 3):  # 3 is for a problem, such as an offline member.
             raise LocalError("command-failed", done.stderr)
-        return self._cpu_seconds() - before
+        return self.cpu_seconds() - before
+
+    def cost_with_client(self, *argv: str) -> float:
+        """The CPU seconds of a program and the daemon together. Raises `LocalError` if the program fails."""
+        before = self.cpu_seconds()
+        done = self.run("bash", "-c", 'LC_ALL=C TIMEFORMAT="%3U %3S"; time "$@" >/dev/null', "bash", *argv)
+        self._await_rest()
+        if done.returncode not in (0, 3):
+            raise LocalError("command-failed", done.stderr)
+        return sum(map(float, done.stderr.split()[-2:])) + self.cpu_seconds() - before
 
     def time_setup(self) -> Iterator[tuple[str, float]]:
         """The seconds that a user waits for `setup`, with the whole file and one change. Raises `LocalError`."""
@@ -142,7 +153,7 @@ class Admin:
         def timed(*argv: str, input: str | None = None) -> tuple[str, float]:
             self._await_rest()
             start = time.monotonic()
-            done = self._run("smeg-cli", "setup", *argv, input=input)
+            done = self.run("smeg-cli", "setup", *argv, input=input)
             if done.returncode not in (0, 3) or "problem:" in done.stdout:
                 raise LocalError("command-failed", done.stdout + done.stderr)
             return done.stdout, time.monotonic() - start
@@ -157,18 +168,18 @@ class Admin:
 
     def by_api(self, command: Command) -> float:
         """Raises `LocalError` if the request fails."""
-        before = self._cpu_seconds()
+        before = self.cpu_seconds()
         done = self._curl(command.request, command.body)
         self._await_rest()
         if done.returncode != 0:
             raise LocalError("command-failed", done.stdout or done.stderr)
-        return self._cpu_seconds() - before
+        return self.cpu_seconds() - before
 
-    def _run(self, *argv: str, input: str | None = None) -> CompletedProcess[str]:
+    def run(self, *argv: str, input: str | None = None) -> CompletedProcess[str]:
         return self._host.run([*self._launcher, *argv], input=input, check=False, timeout=PATIENCE_SECONDS)
 
     def _cli(self, *argv: str) -> CompletedProcess[str]:
-        return self._run("smeg-cli", "--timeout", str(PATIENCE_SECONDS), *argv)
+        return self.run("smeg-cli", "--timeout", str(PATIENCE_SECONDS), *argv)
 
     def _curl(self, request: str, body: Mapping[str, object] | None) -> CompletedProcess[str]:
         method, path = request.split()
@@ -178,18 +189,18 @@ class Admin:
         options += ["--header", f"Authorization: Bearer {token}"]
         if body is not None:
             options += ["--json", "@-"]
-        return self._run("curl", *options, f"http://127.0.0.1:51880/api/v2{path}", input=json.dumps(body))
+        return self.run("curl", *options, f"http://127.0.0.1:51880/api/v2{path}", input=json.dumps(body))
 
-    def _cpu_seconds(self) -> float:
+    def cpu_seconds(self) -> float:
         assert self.node.daemon is not None
         return processor_seconds(self.node.daemon.pid)
 
     def _await_rest(self) -> None:
         assert self.node.daemon is not None
         for _ in _attempts("the daemon rests", pause_seconds=0):
-            before = self._cpu_seconds()
+            before = self.cpu_seconds()
             time.sleep(CALM_SECONDS)
-            used_little = self._cpu_seconds() - before < CALM_SHARE * CALM_SECONDS
+            used_little = self.cpu_seconds() - before < CALM_SHARE * CALM_SECONDS
             # On a busy machine, a thread with work may have waited for the CPU all that time.
             if used_little and not is_runnable(self.node.daemon.pid):
                 return
