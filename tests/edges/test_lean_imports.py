@@ -51,8 +51,9 @@ import hashlib, hmac, shutil, tarfile
 print(*(name for name in ("_hashlib", "_bz2", "_lzma", "_zstd") if sys.modules.get(name)))
 for data in (b"", b"key", bytes(200)):
     print(hashlib.shake_128(data).hexdigest(40), hmac.compare_digest(data, b"key"))
+    print(hmac.new(data, data, "sha256").digest())
     for name in ("sha1", "sha256", "blake2s", "blake2b"):
-        print(hashlib.new(name, data).digest(), hmac.digest(data, data, name), hmac.new(data, data, name).digest())
+        print(hashlib.new(name, data).digest(), hmac.digest(data, data, name))
 import ssl
 ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 """

@@ -14,7 +14,8 @@ def skip_optional_libraries() -> None:
     """Keep the standard library from loading C libraries that it can do without, unless they are loaded already.
 
     `shutil` and `tarfile` then know no compression but gzip. `hashlib` and `hmac` use Python's own algorithms instead
-    of OpenSSL's, and lack `scrypt` and `pbkdf2_hmac`. `ssl` still works.
+    of OpenSSL's, and lack `scrypt` and `pbkdf2_hmac`. BLAKE2 works with `hmac.digest`, but may fail with `hmac.new`.
+    `ssl` is not affected.
     """
     # Some distributions build Python without its own algorithms.
     has_own_hashes = all(map(find_spec, _BUILT_IN_HASHES))
