@@ -26,6 +26,9 @@ EXPIRY_SECONDS = 60.0
 """The problem clears this long after the last drop, even if no packet has passed."""
 POINTS = {"entered": -6, "passed": 2**31 - 1}
 """The hook priority of each counter. The tables with the meshes' access rules filter at -8 and at -7."""
+ESTABLISHED = "established"
+"""The counter, at the last point, for the connections that have worked. Those at `POINTS` have all others."""
+_ASSURED = "ct status assured"
 _MAX_NAMED_SUBNETS = 5
 _SKIP_OWN_PINGS = f"icmpv6 type {{ echo-request, echo-reply }} icmpv6 id {ECHO_ID} accept"
 _NOT_COUNTED = {
@@ -74,16 +77,21 @@ _FLOWS = (
 
 def counting_chains(hook: str) -> Chains:
     """One chain for each of `POINTS`. Every packet passes both, so each rule accepts right after it has counted.
-    `accept` ends only that chain. Established connections count too, because a new rule may drop only them."""
-    counted = [(flow, family) for family in (6, 4) for flow in _FLOWS if flow.hook == hook]
+    `accept` ends only that chain. The packets of an established connection count once, and only as a sign of life, so a
+    new firewall rule shows by the next new connection."""
     for point, priority in POINTS.items():
         by_subnet = (_subnet_rule(flow, point) for flow in _BY_SUBNET if flow.hook == hook)
-        totals = (
-            f"{only_ipv(family)} {flow.selector} counter name {flow.counter(family, point)} accept"
-            for flow, family in counted
-        )
-        rules = [*_NOT_COUNTED[hook], *by_subnet, *totals]
+        established = _total_rules(hook, ESTABLISHED, f"{_ASSURED} ") if point == "passed" else [f"{_ASSURED} accept"]
+        rules = [*_NOT_COUNTED[hook], *by_subnet, *established, *_total_rules(hook, point)]
         yield f"count_{hook}_{point}", f"filter hook {hook} priority {priority}", rules
+
+
+def _total_rules(hook: str, counter: str, condition: str = "") -> list[str]:
+    return [
+        f"{only_ipv(family)} {flow.selector} {condition}counter name {flow.counter(family, counter)} accept"
+        for family, flow in product((6, 4), _FLOWS)
+        if flow.hook == hook
+    ]
 
 
 def _subnet_rule(flow: Flow, point: str) -> str:
@@ -130,6 +138,7 @@ class DropMonitor:
             return
         for flow, family in product(_FLOWS, (4, 6)):
             counts = {point: increments[flow.counter(family, point)] for point in POINTS}
+            counts["passed"] += increments[flow.counter(family, ESTABLISHED)]
             if drops := next_drops(self._drops.pop((flow, family), None), counts, now):
                 self._drops[flow, family] = drops
 

@@ -15,6 +15,7 @@ from msgspec import Struct, field
 
 from actors.host.dropped_packets import (
     ANSWERS_TO_HOST,
+    ESTABLISHED,
     EXPIRY_SECONDS,
     FORWARDED_ANSWERS,
     POINTS,
@@ -134,7 +135,7 @@ class SubnetDropMonitor:
             suspicion = self._suspicions.get((flow, family))
             if suspicion is None:
                 continue
-            if any(totals.values()):
+            if any(totals.values()) or increments[flow.counter(family, ESTABLISHED)]:
                 suspicion.record(self._count_by_subnet(flow, family), now)
             suspicion.drops = {subnet: drops for subnet, drops in suspicion.drops.items() if not drops.has_expired(now)}
             if now >= suspicion.last_loss_at + EXPIRY_SECONDS:

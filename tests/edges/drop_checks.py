@@ -149,21 +149,25 @@ def _connect_twice(stack: ExitStack) -> list[socket.socket]:
     return ends
 
 
-def a_new_rule_that_drops_only_established_connections_is_reported(folder: Path) -> None:
-    with closing(Keeper(folder)) as keeper:
+def a_new_rule_is_reported_unless_established_connections_still_pass(folder: Path) -> None:
+    with closing(Keeper(folder)) as keeper, ExitStack() as stack:
         host = _Host(keeper)
-        for hook, expected in (
-            ("input", "members-dropped: another firewall drops the IPv4 and IPv6 requests of members to this host"),
-            ("output", "own-traffic-dropped: another firewall drops the IPv4 and IPv6 answers of this host to members"),
-        ):
-            with ExitStack() as stack:
-                # After a loss, TCP may send nothing new. So each poll has its own connections.
-                unused = [_connect_twice(stack) for _ in range(2 * _POLLS)]
-                assert host.problems_of(partial(_use_next, unused)) == []
-                rule = "meta l4proto tcp ct status assured drop"
-                sh(f"nft 'table inet other {{ chain late {{ type filter hook {hook} priority 0; {rule}; }}; }}'")
-                assert host.problems_of(partial(_use_next, unused)) == [expected]
-                sh("nft delete table inet other")
+        # After a loss, TCP may send nothing new. So each poll has its own connections.
+        unused = [_connect_twice(stack) for _ in range(3 * _POLLS)]
+        assert host.problems_of(partial(_use_next, unused)) == []
+
+        def use_old_and_try_new() -> None:
+            _use_next(unused)
+            for family, address in ((socket.AF_INET, "10.7.0.1"), (socket.AF_INET6, "fd0a::1")):
+                client = stack.enter_context(_socket_of_member(family))
+                client.setblocking(False)
+                client.connect_ex((address, 9))
+
+        sh("nft 'table inet other { chain late { type filter hook input priority 0; tcp dport 9 drop; }; }'")
+        assert host.problems_of(use_old_and_try_new) == []
+        sh("nft add rule inet other late meta l4proto tcp drop")
+        expected = "members-dropped: another firewall drops the IPv4 and IPv6 requests of members to this host"
+        assert host.problems_of(use_old_and_try_new) == [expected]
 
 
 def _use_next(unused: list[list[socket.socket]]) -> None:
@@ -179,7 +183,7 @@ def no_other_firewall_is_blamed_for_the_table_of_the_access_rules(folder: Path) 
 
 
 DROP_CHECKS = (
-    a_new_rule_that_drops_only_established_connections_is_reported,
+    a_new_rule_is_reported_unless_established_connections_still_pass,
     no_other_firewall_is_blamed_for_the_table_of_the_access_rules,
     the_subnets_whose_answers_another_firewall_drops_are_named,
     no_subnet_is_named_for_silence_nat_or_the_access_rules,
