@@ -4,6 +4,8 @@ import pytest
 
 from tests.access.company import Company
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def office():

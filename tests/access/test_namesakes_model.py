@@ -9,6 +9,8 @@ import pytest
 
 from tests.access.company import Company
 
+pytestmark = pytest.mark.slow
+
 PORTS = {"nas": 1001, "debian": 1002, "user:alex": 1003, "user:bo": 1004}
 RULES = json.dumps({"allow": [{"from": name, "to": "host1", "ports": port} for name, port in PORTS.items()]})
 HOSTS = 7

@@ -6,6 +6,8 @@ from smeg.acl.signed_rules import SignedRules, check
 from tests.access.company import Company
 from tests.acl.entities import ENTITIES
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def admin():

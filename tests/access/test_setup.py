@@ -15,6 +15,8 @@ from smeg.client.setup.preview import preview_setup
 from smeg.errors import LocalError
 from tests.access.company import MESH, Company
 
+pytestmark = pytest.mark.slow
+
 GUIDE = Path(__file__).parents[2] / "docs/guides/git.md"
 
 
