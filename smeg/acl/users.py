@@ -68,8 +68,10 @@ class UserLookup:
 
 def _namesake_warning(name: str, namesakes: set[str]) -> str:
     namesake = min(namesakes)
-    who = f"the account {namesake}, which has chosen this name" if namesake.startswith(owners.SIGNED_IN) else ""
-    return f"{name}: does not mean {who or 'the new person with this name'}; to change that, add --rebind {name}"
+    who = "the new person with this name"
+    if namesake.startswith(owners.SIGNED_IN):
+        who = f"the account {namesake}, which has chosen this name ({owners.WHO_IS_WHO})"
+    return f"{name}: does not mean {who}; to change that, add --rebind {name}"
 
 
 def _owner_ids_by_name(entities: Sequence[Entity]) -> defaultdict[str, set[str]]:
