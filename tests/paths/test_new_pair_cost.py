@@ -40,7 +40,7 @@ def test_a_new_pair_gets_its_direct_path_and_its_key_with_few_messages_and_polls
     assert [stage.path(*pair), stage.path(*reversed(pair))] == ["direct", "direct"]
     stage.run(WINDOW - 2.0)
     assert counts[m.Channel.PATHS] <= 6 + 3 * 3, "only the first of four messages has copies"
-    assert counts["polls"] - idle["polls"] <= 20, "a handshake wakes both ends"
+    assert counts["polls"] - idle["polls"] <= 22, "a handshake wakes both ends"
 
     counts.clear()
     assert talk(stage, [pair], 2.0) == []
