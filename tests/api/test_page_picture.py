@@ -46,7 +46,7 @@ def test_the_circle_is_not_cut_off(browser: Browser, tmp_path: Path, is_zoomed: 
                     other |= {"role": "client", "via": [{"node": node_id("gate"), "name": "gate"}]}
             problems += [{"code": "more", "message": f"problem {number}", "hint": "fix it"} for number in range(12)]
             made.happened("problem", "home")
-            page.get_by_text("problem 11").wait_for()
+            page.get_by_text("problem 11").wait_for(state="attached")
             page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))")
             until(page, IS_WHOLE)
 

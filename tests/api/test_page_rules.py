@@ -135,9 +135,7 @@ def test_it_asks_before_a_machine_loses_access_and_undoes_changes(browser, tmp_p
             ada.does("rules", "apply", "-", "--yes", input="allow: [{from: ada}]\n")
             ada.does("evict", "vault", "--yes")
             press(page, "Undo")
-            dialog.get_by_text("The previous rules no longer fit the mesh").wait_for()
-            press(page, "Edit them")
-            assert rules_text(page).input_value().startswith("allow: [{from: vault}]")
+            dialog.get_by_text("vault: its machine is gone, so it matches nobody").wait_for()
 
 
 def test_enter_applies_the_preview_is_that_of_rules_diff_and_a_name_is_rebound(browser, tmp_path):

@@ -60,6 +60,7 @@ def test_the_errors_of_a_machine_stand_at_their_fields(page):
     press(page, "Cancel")
     page.get_by_role("button", name="Tags and permissions…").click()
     check_refused(page, "prefixes", "192.168.1.20", "Save", "192.168.1.0/24")
+    page.locator("input[name=prefixes]:visible").fill("")
     check_refused(page, "tags", "my_db", "Save", "did you mean my-db?")
     press(page, "Cancel")
 
