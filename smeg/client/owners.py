@@ -156,8 +156,7 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
     # This is the first change, because nothing would show an interrupted run that it is missing.
     if access.id.startswith(NAMED):
         try:
-            with suppress_codes("unknown-command"):  # The daemon still runs 2.0.0.
-                has_ended_name = ask(END_OWNER({"mesh": mesh, "owner": access.id}))["changed"]
+            has_ended_name = ask(END_OWNER({"mesh": mesh, "owner": access.id}))["changed"]
         except LocalError as error:
             failures.append(failure_row("the name", error))
 
