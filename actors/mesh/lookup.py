@@ -218,7 +218,8 @@ def resolved_tags(context: MeshContext, arguments: Mapping[str, Any]) -> frozens
             raise LocalError("unknown-owner", f"no owner has the id {id_}", "give the person's name to see the id")
         return parse_tags([*tags, owners.NAME + names_by_id[id_]])
 
-    if earlier := [each for each in namesakes if each != id_ and each.startswith(owners.NAMED)]:
+    earlier = [each for each in namesakes if each != id_ and each.startswith(owners.NAMED)]
+    if earlier:
         choices = " or ".join(map(owners.unique_name, earlier))
         hint = f"for that person, give --owner {choices}; otherwise --owner {owners.unique_name(id_)}"
         raise LocalError("ambiguous-owner", f"another person called {label} has a machine or an invitation", hint)

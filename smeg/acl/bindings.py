@@ -38,7 +38,7 @@ class Binding(NamedTuple):
     holder: str
     """The id of a member, a device or a person, as in signed rules."""
     name: str = ""
-    """What the admin called the holder. Records and services keep only the key."""
+    """The holder's name when it was bound. Records and services keep only the key."""
 
 
 def bindings(settings: SettingsInForce) -> Iterator[Binding]:
@@ -105,7 +105,7 @@ class Holders:
         return as_texts(map(self.renamed, items))
 
     def gone_texts(self, items: frozenset[ReachItem]) -> list[str]:
-        """Those of `reach_texts` that lead nowhere."""
+        """The `reach_texts` whose machine or person is gone."""
         gone = {item for item in items if any(map(self.is_gone, _holders_of(item)))}
         return sorted(set(as_texts(gone)).difference(self.reach_texts(items - gone)))
 

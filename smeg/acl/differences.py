@@ -69,8 +69,12 @@ def differences(
     # The bitmaps can only be compared if both use the same list of entities.
     entities = after.with_networks(before.with_networks(entities))
     old, new = before.access_among(entities), after.access_among(entities)
-    redefined = new.where(lambda entity: entity.is_service and entity.site in served) if served else 0
-    changes = [each for index in indexes(redefined) for each in _service_changes(old, new, index, served or {})]
+    redefined = 0
+    changes: list[Change] = []
+    if served:
+        redefined = new.where(lambda entity: entity.is_service and entity.site in served)
+        for index in indexes(redefined):
+            changes += _service_changes(old, new, index, served)
     if old.uses_via or new.uses_via:
         changes += [*_changes(old, new, ~new.bitmap(INTERNET) & ~redefined), *_changes_by_exit(old, new)]
     else:

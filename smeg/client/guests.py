@@ -70,7 +70,7 @@ def guest_routes(ask: Ask, mesh: str, checked: CheckedNewcomer, tags: Collection
 def guest_destinations(
     ask: Ask, mesh: str, checked: CheckedNewcomer, tags: Collection[str], key: str, routed: Sequence[Network]
 ) -> list[Destination]:
-    """What a guest's device may reach, at the addresses that its file routes. Raises `LocalError`."""
+    """The destinations of a guest's device, at the addresses that its file routes. Raises `LocalError`."""
     request = GuestDestinationsRequest(mesh=mesh, wireguard=key, tags=sorted(tags))
     if checked["is_guest"]:
         request["destinations"] = checked["destinations"]

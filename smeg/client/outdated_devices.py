@@ -33,7 +33,9 @@ def outdated_since(ask: Ask, mesh: str, before: Sequence[DeviceRow], *, names_me
     old_reasons = {row["wireguard"]: set(row["outdated"]) for row in before}
     existing = (row for row in listed["devices"] if row["wireguard"] in old_reasons)
     names = sorted(row["name"] for row in existing if set(row["outdated"]) - old_reasons[row["wireguard"]])
-    return _needs_file(names, listed["mesh"]["name"] if names_mesh else None) if names else None
+    if not names:
+        return None
+    return _needs_file(names, listed["mesh"]["name"] if names_mesh else None)
 
 
 def _needs_file(names: list[str], mesh: str | None) -> Problem:

@@ -81,7 +81,9 @@ def _reported_exits(ask: Ask, machines: MemberList) -> dict[str, list[str]]:
     rows = {row["node"]: row for row in machines["members"]}
     is_admin = any(row["self"] and row.get("admin") for row in rows.values())
     asks_others = is_admin and len(rows) <= MAX_CHECKED_MEMBERS
-    asked = [node for node, row in rows.items() if row["self"] or (asks_others and row["state"] == "alive")]
+    asked = [node for node, row in rows.items() if row["self"]]
+    if asks_others:
+        asked += [node for node, row in rows.items() if row["state"] == "alive" and not row["self"]]
     source = MemberReports(ask, machines["mesh"]["id"])
     reports = ask_each(asked, lambda node: source.of(rows[node]))
     return {node: report["exit"]["used"] for node, report in reports if report["exit"] is not None}

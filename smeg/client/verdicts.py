@@ -58,8 +58,9 @@ def _explain(pair: AccessVerdict, answer: Allowed, path_remark: str) -> Explanat
     is_limited = bool(answer["version"]) or pair["services"] != "everything"  # A guest is, even without rules.
     if is_limited and not pair.get("unserved"):
         remarks.append(f"{pair['from']} may reach {pair['services']} there")
-    if pair["allowed"] and (remark := path_remark or _path_remark(pair)):
-        remarks.append(remark)
+    path_remark = path_remark or _path_remark(pair)
+    if pair["allowed"] and path_remark:
+        remarks.append(path_remark)
     verdict: Outcome = "allowed" if pair["allowed"] else "refused"
     return {"verdict": verdict, "summary": f"{ends}, {reason}", "remarks": remarks, "remedy": ""}
 

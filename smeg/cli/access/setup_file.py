@@ -115,7 +115,8 @@ def apply(
     check_can_apply(result, replace=replace)
 
     may_ask = settings.can_ask and file != "-" and not yes
-    if may_ask and (result["risks"] or any(not row["gained"] for row in result["access"])):
+    takes_access = any(not row["gained"] for row in result["access"])
+    if may_ask and (result["risks"] or takes_access):
         for risk in result["risks"]:
             report("warning", risk)
         confirm("Apply this set-up?", abort=True)

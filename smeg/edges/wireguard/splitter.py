@@ -45,7 +45,8 @@ class Splitter:
         with suppress_unless_shortage():  # CAP_NET_RAW, packet sockets or IPv6 may be missing.
             for family in _ETHERTYPES:
                 self._sockets[family] = _open_sockets(family)
-        with suppress(OSError):  # The previous daemon's rules may still use its splitter.
+        # The previous daemon's rules may still use its splitter. Usually there is none; `set_up` reports other errors.
+        with suppress(OSError):
             self._listen()
 
     @property

@@ -24,7 +24,7 @@ from smeg.util.notation import first_few
 
 
 class OwnView(NamedTuple):
-    """What only this node knows of its paths."""
+    """This node's clock and routes, which no other member knows."""
 
     now: float = 0.0
     """Monotonic seconds."""

@@ -136,7 +136,7 @@ class RulesPreview:
         return [*entities, *invited_hosts(self._view.inventory(self._wall), self._wall)]
 
     def access_of_owners(self) -> list[ReachedRow]:
-        """What each person's machines and open invitations may reach. Raises `LocalError`."""
+        """The access of each person's machines and open invitations. Raises `LocalError`."""
         facts = self._view.facts.at(self._wall)
         facts.settings.check_rules_known(self._view.name)
         devices = (device for _, device in facts.devices.values())
