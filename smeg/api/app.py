@@ -76,8 +76,7 @@ def make_app(daemon: Daemon, mesh_access: MeshAccess | None = None) -> FastAPI:
         version=__version__,
         summary="The meshes of a node: everything that smeg-cli can do.",
         openapi_url="/api/openapi.json",
-        docs_url=None,
-        redoc_url=None,
+        docs=None,
         redirect_slashes=False,
         generate_unique_id_function=lambda route: route.name,
     )
