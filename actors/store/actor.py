@@ -78,7 +78,7 @@ class Disk(Protocol):
     def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> Path | None:
         """Delete a mesh, and save why the membership has `ended`. Returns where its root or admin keys are kept."""
 
-    def delete_signing_keys(self, mesh: str) -> None: ...
+    def delete_signing_keys(self, mesh: str) -> Path | None: ...
 
     def save_dormancy(self, mesh: str, dormancy: Dormancy | None, ended: EndedMesh | None = None) -> None: ...
 
@@ -328,8 +328,7 @@ class StoreActor(Actor[Inbox, Outbox]):
         try:
             keys_folder = self.disk.forget_mesh(mesh, request.ended)
             if request.deletes_signing_keys:
-                self.disk.delete_signing_keys(mesh)
-                keys_folder = None
+                keys_folder = self.disk.delete_signing_keys(mesh)
         except LocalError as error:
             return [m.DiskFailed(mesh, error.problem), m.MeshForgotten(mesh, str(keys_folder or ""))]
         return [m.MeshForgotten(mesh, str(keys_folder or ""))]

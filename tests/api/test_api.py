@@ -153,7 +153,8 @@ def test_a_mesh_is_made_joined_and_left(api: Service, second: Service, daemons: 
     assert api.ask("DELETE", "/api/v2/meshes/rome")[1]["keys"]
     api.ask("POST", "/api/v2/meshes", {"name": "rome"})
     status, left = api.ask("DELETE", "/api/v2/meshes/rome?delete_keys=true")
-    assert (status, "keys" in left) == (200, False)
+    assert status == 200
+    assert (Path(left["keys"]) / "root.key").exists(), "it was never saved"
     assert api.refuses("DELETE", "/api/v2/meshes/rome") == (404, "unknown-mesh")
 
 

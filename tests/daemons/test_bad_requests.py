@@ -132,6 +132,7 @@ def set_aside(daemon: Daemon) -> list[Path]:
 def test_a_confirmed_leave_deletes_the_admin_key_and_the_root_key(daemons: tuple[Daemon, Daemon]) -> None:
     founder, member = daemons
     mesh = form_mesh("theirs", founder, member)
+    founder.ask("root-exported", mesh=mesh)
     left = founder.does("leave-mesh", "theirs", "--yes")
     assert (left["role_ended"], "keys" in left, list((founder.state / "meshes").glob(f"{mesh}*"))) == (True, False, [])
     assert member.ask("admin-list", mesh="theirs")["admins"] == []

@@ -50,7 +50,7 @@ export function leave(client, world, first, changed) {
       h(
         "p",
         {},
-        `This removes the interface and the keys of the mesh from ${world.ownName}. An admin loses its role, and its admin and root keys are deleted.`,
+        `This removes the interface and the keys of the mesh from ${world.ownName}. An admin loses its role, and its admin and root keys are deleted, unless the root key was never saved.`,
       ),
       meshField(world.meshes, first),
     ],
@@ -58,9 +58,9 @@ export function leave(client, world, first, changed) {
     async (values, form) => {
       await warnOfLosses(client, form, "Leave", values.mesh);
       const left = await client.request("DELETE", `/meshes/${values.mesh}?delete_keys=true`);
-      const keys = left.keys ? `. Its admin keys are in ${left.keys}` : "";
-      const cancelled = cancellations(left.role_ended && left).map((message) => ({ message }));
-      finish(changed, `${world.ownName} has left the mesh${keys}`, [...(left.warnings ?? []), ...cancelled]);
+      const keys = left.keys ? [`Its root key was never saved, so its keys stay in ${left.keys}`] : [];
+      const remarks = [...keys, ...cancellations(left.role_ended && left)].map((message) => ({ message }));
+      finish(changed, `${world.ownName} has left the mesh`, [...left.warnings, ...remarks]);
     },
     true,
   );

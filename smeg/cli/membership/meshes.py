@@ -54,7 +54,7 @@ def leave_mesh(settings: CliSettings, mesh: str, yes: bool) -> int:
 
     The other members are informed, and the keys of this node are deleted. An admin's role and tokens end, and the exit
     status is 3 if no member confirms that. Deleting an admin key or the root key needs a confirmation or --yes. Without
-    it they stay on disk, and the last admin keeps its role.
+    it they stay on disk, and the last admin keeps its role. They also stay if the root key was never saved.
     """
     request = LeaveRequest(mesh=mesh)
     if _confirm_leave(settings, mesh, yes):
@@ -73,7 +73,8 @@ def _confirm_leave(settings: CliSettings, mesh: str, yes: bool) -> bool:
     will_ask = has_keys and not yes and settings.can_ask
     warn_and_pause(impact["losses"], yes or will_ask)
     if will_ask:
-        return confirm(f"Leave {mesh}, and delete this machine's admin and root keys for it permanently?", abort=True)
+        question = f"Leave {mesh}, and delete this machine's admin and root keys, unless the root key was never saved?"
+        return confirm(question, abort=True)
     return has_keys and yes
 
 

@@ -228,13 +228,21 @@ class MeshFolder:
             raise LocalError("root-not-exported", "the root key is nowhere else", hint)
         self._delete_copies(files.ROOT_KEY.name)
 
-    def delete_signing_keys(self) -> None:
-        """After `retire`: delete every copy of the root and admin keys, and the folders that were kept for them."""
+    def delete_signing_keys(self) -> Path | None:
+        """After `retire`: delete every copy of the root and admin keys, and the folders that were kept for them. If the
+        root key is nowhere else, this deletes nothing, and returns its folder."""
+        retired = sorted(self.path.parent.glob(f"{self.path.name}.left-*"))
+        with_root = [folder for folder in retired if (folder / files.ROOT_KEY.name).exists()]
+        is_exported = any((folder / EXPORTED).exists() for folder in retired)
+        if with_root and not is_exported:
+            return with_root[-1]
+
         self._delete_copies(files.ROOT_KEY.name)
         self._delete_copies(files.ADMIN_KEY.name)
-        for retired in self.path.parent.glob(f"{self.path.name}.left-*"):
-            rmtree(retired)
-            sync_folder(retired.parent)
+        for folder in retired:
+            rmtree(folder)
+            sync_folder(folder.parent)
+        return None
 
     def _delete_copies(self, key_file: str) -> None:
         state = self.path.parent.parent

@@ -308,12 +308,13 @@ class Store:
         self._documents.replace_all(mesh, ())
         return kept
 
-    def delete_signing_keys(self, mesh: str) -> None:
-        """Delete the root and admin keys that `forget_mesh` has kept, now or earlier. Raises `LocalError`."""
+    def delete_signing_keys(self, mesh: str) -> Path | None:
+        """Delete the root and admin keys that `forget_mesh` has kept, now or earlier, unless the root key is nowhere
+        else. Returns its folder in that case. Raises `LocalError`."""
         self._check_open()
         folder = self._folder_of(mesh)
         with store_errors(f"delete the root and admin keys of {folder.path}"):
-            folder.delete_signing_keys()
+            return folder.delete_signing_keys()
 
     def save_dormancy(self, mesh: str, dormancy: Dormancy | None, ended: EndedMesh | None = None) -> None:
         """Mark a mesh as dormant, or with None as running. `ended` is as for `forget_mesh`. Raises `LocalError`:
