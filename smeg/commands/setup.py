@@ -107,6 +107,8 @@ class SetupPlan(TypedDict):
     rules_conflict: str
     """Why new rules that are based on `rules_version` need `replace`. Empty if they do not."""
     rules_on_trial: bool
+    rules_in_force: int
+    """Their version, or 0."""
 
 
 SETUP_PLAN = Command(

@@ -13,6 +13,7 @@ from smeg.cli.main import main
 from smeg.client.setup.applying import apply_setup
 from smeg.client.setup.preview import preview_setup
 from smeg.errors import LocalError
+from smeg.model.settings import setup_names
 from tests.access.company import MESH, Company
 
 pytestmark = pytest.mark.slow
@@ -220,3 +221,26 @@ def test_an_interrupted_run_says_what_was_applied_and_the_next_completes_it():
         apply_setup(ask, MESH, preview_setup(ask, MESH, text, (), {}, offline=False), replace=False, offline=False)
     assert caught.value.problem.message.splitlines()[1:] == ["applied: the DNS record a", "not tried: the DNS record c"]
     assert summary(apply(admin, text)) == ["add records b", "add records c"]
+
+
+def test_rules_that_another_admin_applies_after_the_preview_are_not_removed():
+    world = company()
+    admin, deputy, _ = world.hosts
+    admin.does("admin", "add", deputy.name)
+    apply(admin, "rules: 'allow: [{from: host1}]'", "--yes")
+    world.run(5)
+
+    def ask(call):
+        return admin._send(None, call, None)
+
+    preview = preview_setup(ask, MESH, "rules: none", (), {}, offline=False)
+    deputy.does("rules", "apply", "-", "--yes", "--replace", input="allow: [{from: host2}]")
+    with pytest.raises(LocalError, match="the rules have changed since"):
+        apply_setup(ask, MESH, preview, replace=False, offline=False)
+
+
+def test_unreadable_bindings_bind_no_namesake(monkeypatch):
+    admin = company().hosts[0]
+    monkeypatch.setattr(setup_names, "pack", lambda _ids: b"of a later version")
+    apply(admin, "records: {wiki: host2}")
+    assert admin.refuses("setup", "show")["code"] == "old-version"

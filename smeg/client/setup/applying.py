@@ -7,7 +7,7 @@ from smeg.client.rules_wait import await_enforcement
 from smeg.client.setup.preview import Preview, SetupChange, SetupDiff, subject
 from smeg.commands.declaration import Ask
 from smeg.commands.names import ADD_NAME, ADD_SERVICE_ADDRESS, FORWARD_DOMAIN, REMOVE_NAME
-from smeg.commands.rules import RULES_APPLY, RULES_REMOVE, AppliedRules, ApplyRulesRequest
+from smeg.commands.rules import RULES_APPLY, RULES_REMOVE, AppliedRules, ApplyRulesRequest, RemoveRulesRequest
 from smeg.commands.setup import SETUP_BIND, EntryChange, domain_request, record_request, service_request
 from smeg.commands.values import Changed, Delivered, ProblemRow, joint_delivery
 from smeg.errors import LocalError, Problem, SmegError
@@ -99,7 +99,11 @@ def _sign_entry(ask: Ask, mesh: str, change: EntryChange, *, keeps_rules: bool) 
 def _sign_rules(ask: Ask, mesh: str, preview: Preview, *, replace: bool, offline: bool) -> AppliedRules:
     file = preview.file
     if file.rules.action == "remove":
-        return ask(RULES_REMOVE({"mesh": mesh, "offline": offline}))
+        assert preview.plan is not None
+        removal = RemoveRulesRequest(mesh=mesh, offline=offline)
+        if not replace:
+            removal["replaces"] = preview.plan["rules_in_force"]
+        return ask(RULES_REMOVE(removal))
     request = ApplyRulesRequest(mesh=mesh, text=file.rules.text, version=file.rules_version, replace=replace)
     return ask(RULES_APPLY({**request, "rebind": list(preview.rules_rebind), "offline": offline}))
 

@@ -6,10 +6,10 @@ again. The value is compressed JSON, which maps a name to the beginning of a nod
 
 import zlib
 from collections.abc import Mapping
-from contextlib import suppress
 
 import msgspec
 
+from smeg.errors import LocalError
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.name_merging import MAX_UNPACKED
 from smeg.util.untrusted_json import parse_json
@@ -18,12 +18,16 @@ SETTING = "setup-names"
 
 
 def read(state: MergedState) -> dict[str, str]:
-    """The union of the concurrent versions, of which the winner takes precedence. A malformed one binds nothing."""
+    """The union of the concurrent versions, of which the winner takes precedence. Raises `LocalError` if one is
+    malformed, because its names would pass to namesakes."""
     found: dict[str, str] = {}
     for version in reversed(state.concurrent):
-        with suppress(zlib.error, ValueError):
+        try:
             text = zlib.decompressobj().decompress(version.setting.value, MAX_UNPACKED)
             found |= msgspec.convert(parse_json(text), dict[str, str])
+        except zlib.error, ValueError:
+            message = "an admin has signed names of a set-up file that this node cannot read"
+            raise LocalError("old-version", message, "upgrade this machine") from None
     return found
 
 

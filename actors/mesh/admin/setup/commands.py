@@ -71,6 +71,7 @@ class SetupCommands:
             services=encode_proposed(planner.services.values()),
             rules_conflict=rules_conflict,
             rules_on_trial=bool(rules_of(rules.setting).until),
+            rules_in_force=rules.setting.version if rules.setting else 0,
         )
         return Change(response=response)
 
