@@ -12,9 +12,8 @@ from smeg.api.operations import operation
 from smeg.client.codes.short_codes import is_code, parse_code
 from smeg.client.joining import join_arguments
 from smeg.client.new_mesh import create_mesh
-from smeg.client.removal_impact import removal_warnings
 from smeg.commands.declaration import Http
-from smeg.commands.meshes import JOIN_MESH, JoinedMesh, Losses, LossesRequest
+from smeg.commands.meshes import JOIN_MESH, REMOVAL_LOSSES, JoinedMesh, Losses, LossesRequest
 from smeg.commands.values import Constraints
 
 router = APIRouter()
@@ -47,6 +46,4 @@ def join_mesh(daemon: Daemon, arguments: JoinRequest) -> JoinedMesh:
 @operation(router, Http("GET /meshes/{mesh}/losses"))
 def losses(daemon: Daemon, arguments: LossesRequest) -> Losses:
     """Whether a mesh would lose its last admin, its root key or devices if a member is evicted or leaves."""
-    node = arguments.get("node")
-    with_guests = arguments.get("with_guests", False)
-    return {"losses": removal_warnings(daemon.ask, arguments["mesh"], node, with_guests, arguments.get("undo"))}
+    return daemon.ask(REMOVAL_LOSSES(arguments))

@@ -146,8 +146,8 @@ JOIN_MESH = Command(
 
 class LeaveRequest(InMesh):
     delete_keys: NotRequired[bool]
-    """Also delete the mesh's admin key and root key from this node, even if they are nowhere else. The last admin's
-    role ends only with this."""
+    """Also delete the mesh's admin key and root key from this node, unless the root key was never saved. The last
+    admin's role ends only with this."""
 
 
 class LeftMesh(Changed):
@@ -202,6 +202,8 @@ DEVICES_LOST = "devices-lost"
 
 class Losses(TypedDict):
     losses: list[ProblemRow]
+    stale: NotRequired[list[ProblemRow]]
+    """The `warnings` that the eviction would have, if any: subnets, rules, DNS records and services that it breaks."""
     has_keys: NotRequired[bool]
     """Without `node`: true if this node has an admin key or the root key."""
 

@@ -223,6 +223,11 @@ export function finish(changed, outcome, problems = []) {
   changed(outcome);
 }
 
+export function evictionWarnings({ warnings = [], ended_tokens: ended = [] }) {
+  const cancelled = ended.map((id) => ({ message: `this also cancelled the token ${id}, which still had uses left` }));
+  return [...warnings, ...cancelled];
+}
+
 // A sentence for each token that these answers have cancelled. A request that was not sent has a false answer.
 export const cancellations = (...answers) =>
   answers

@@ -1,6 +1,6 @@
 // The dialogs that evict members and devices, and appoint admins.
 
-import { cancellations } from "./access.js";
+import { cancellations, evictionWarnings, finish } from "./access.js";
 import { choice, meshField, close, closeWithout, field, open } from "./dialog.js";
 import { table } from "./lookups.js";
 import { button, hint } from "./panel.js";
@@ -21,9 +21,8 @@ export function removeDevice(client, device, changed) {
     [h("p", {}, "It loses its connection within seconds. To use it again, add it as a new device.")],
     "Remove",
     async () => {
-      await client.request("DELETE", `/meshes/${device.mesh}/devices/${device.label}`);
-      close();
-      changed(`${device.name} was removed`);
+      const { warnings } = await client.request("DELETE", `/meshes/${device.mesh}/devices/${device.label}`);
+      finish(changed, `${device.name} was removed`, warnings);
     },
     true,
   );
@@ -42,25 +41,24 @@ export function evictDevice(client, device, changed) {
     ],
     "Evict",
     async () => {
-      await client.request("POST", `/meshes/${device.mesh}/evictions`, { node: device.address });
-      close();
-      changed(`${device.name} was evicted`);
+      const answer = await client.request("POST", `/meshes/${device.mesh}/evictions`, { node: device.address });
+      finish(changed, `${device.name} was evicted`, evictionWarnings(answer));
     },
     true,
   );
   closeWithout([device], `${device.name} had already been removed or evicted`);
 }
 
-// If the mesh would lose its last admin or its root key, shows a warning. The button has to be pressed once more.
+// Shows what the mesh would lose, and what would break. The button then has to be pressed once more.
 export async function warnOfLosses(client, form, button, mesh, node = "", withGuests = false) {
   const query = node && `?node=${node}${withGuests ? "&with_guests=true" : ""}`;
-  const { losses } = await client.get(`/meshes/${mesh}/losses${query}`);
-  if (!losses.length || form.dataset.warned === mesh) return;
-  form.dataset.warned = mesh;
-  const all = (part) => losses.map((loss) => loss[part]).join("; ");
-  throw Object.assign(new Error(all("message")), {
-    hint: `${all("hint")}. Press ${button} again to continue anyway.`,
-  });
+  const { losses, stale = [] } = await client.get(`/meshes/${mesh}/losses${query}`);
+  const message = [...losses, ...stale].map((loss) => loss.message).join("; ");
+  if (!message || form.dataset.warned === mesh + message) return;
+  form.dataset.warned = mesh + message;
+  // The hints of `stale` apply only afterwards, and the result has them.
+  const hints = [...losses.map((loss) => loss.hint), `press ${button} again to continue anyway`];
+  throw Object.assign(new Error(message), { hint: hints.join("; ") });
 }
 
 export function evict(client, world, node, changed) {
@@ -89,10 +87,9 @@ export function evict(client, world, node, changed) {
       if (name !== node.name) throw Object.assign(new Error("The name does not match."), { hint: `type ${node.name}` });
       await warnOfLosses(client, form, "Evict", mesh, node.first.node, guests === "on");
       const body = { node: node.first.node, reason, with_guests: guests === "on" };
-      const { tunnels } = await client.request("POST", `/meshes/${mesh}/evictions`, body);
-      close();
-      changed(`${node.name} was evicted`);
-      followEviction(client, mesh, node.name, tunnels, changed).catch((error) => changed(errorText(error)));
+      const answer = await client.request("POST", `/meshes/${mesh}/evictions`, body);
+      finish(changed, `${node.name} was evicted`, evictionWarnings(answer));
+      followEviction(client, mesh, node.name, answer.tunnels, changed).catch((error) => changed(errorText(error)));
     },
     true,
   );
@@ -182,8 +179,8 @@ function removeAdmin(client, mesh, row, changed) {
         "DELETE",
         `/meshes/${mesh.id}/admins/${row.node || row.key}${values.undo && `?undo=${values.undo}`}`,
       );
-      close();
-      changed([`${name} is no longer an admin of ${mesh.name}`, ...cancellations(answer)].join(". "));
+      const outcome = [`${name} is no longer an admin of ${mesh.name}`, ...cancellations(answer)].join(". ");
+      finish(changed, outcome, answer.warnings);
     },
     true,
   );

@@ -5,6 +5,7 @@ import {
   cancellations,
   cautions,
   durationField,
+  evictionWarnings,
   expiryWords,
   finish,
   hasDeparted,
@@ -265,9 +266,4 @@ async function remove(client, world, mesh, person, changed) {
 function hasMachineIn(world, mesh, person) {
   const rows = [...world.nodes.values()].flatMap((node) => node.rows.get(mesh.id) ?? []);
   return rows.some((row) => row.ownerId === person.id || person.machines.some((one) => one.id === row.node));
-}
-
-function evictionWarnings({ warnings = [], ended_tokens: ended = [] }) {
-  const cancelled = ended.map((id) => ({ message: `this also cancelled the token ${id}, which still had uses left` }));
-  return [...warnings, ...cancelled];
 }

@@ -1,6 +1,6 @@
 // Tags, evicts or forgets several machines. Each machine gets its own request, and every failure is reported.
 
-import { cancellations, checkRemovable } from "./access.js";
+import { cancellations, checkRemovable, evictionWarnings } from "./access.js";
 import { allowCancel, choice, close, closeWithout, field, open } from "./dialog.js";
 import { readable } from "./names.js";
 import { hint } from "./panel.js";
@@ -70,12 +70,12 @@ function evict(client, lines, finish) {
   const evictOne = async ({ row }, reason) => {
     if (row.self) throw new Error("This machine serves the web UI. It can leave the mesh under Settings");
     if (row.role !== "phone") {
-      const { losses } = await client.get(`/meshes/${row.mesh}/losses?node=${row.node}`);
-      const warning = losses.map((loss) => loss.message).join("; ");
+      const { losses, stale = [] } = await client.get(`/meshes/${row.mesh}/losses?node=${row.node}`);
+      const warning = [...losses, ...stale].map((loss) => loss.message).join("; ");
       if (warning) throw new Error(`${warning}. To evict it anyway, click its row and press Evict…`);
     }
     const answer = await client.request("POST", `/meshes/${row.mesh}/evictions`, { node: idOf(row), reason });
-    return { ...answer, remarks: answer.ended_tokens.map((id) => `The token ${id} was cancelled.`) };
+    return { ...answer, remarks: evictionWarnings(answer).map(errorText) };
   };
   const send = (values, form) => {
     if (values.number.trim() !== number) throw new Error(`The number does not match. Type ${number}.`);
@@ -111,7 +111,8 @@ export function forget(client, lines, finish) {
       forEach(lines, form, "Forgot", finish, async ({ row }) => {
         if (row.role === "phone") throw new Error("A device cannot be forgotten. Remove or evict it");
         if (!row.self && row.status === "online") throw new Error("It is online");
-        return client.request("POST", `/meshes/${row.mesh}/forgotten`, { node: row.node });
+        const answer = await client.request("POST", `/meshes/${row.mesh}/forgotten`, { node: row.node });
+        return { ...answer, remarks: answer.warnings.map(errorText) };
       }),
     true,
   );
