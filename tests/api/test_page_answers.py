@@ -178,3 +178,17 @@ def test_a_large_mesh_is_asked_only_on_request_and_few_at_a_time(browser: Browse
             with page.expect_request_finished(lambda request: request.url.endswith("/routes")):
                 made.happened("back", "home", "paris")
             assert 0 < len(held) <= 4
+
+
+def test_a_hundred_members_are_asked_again_after_a_minute(browser: Browser, tmp_path: Path) -> None:
+    with canned_daemon(tmp_path / "run" / "control.sock") as daemon, api_service(daemon.path) as api:
+        team(100).as_admin().serve(daemon)
+        with opened(browser, api) as page:
+            page.route("**/reports", lambda route: route.fulfill(json={"members": []}))
+            page.clock.install()
+            with page.expect_response("**/reports"):
+                page.reload()
+            page.locator("#health").get_by_text("99 offline").wait_for()
+            with page.expect_request("**/reports", timeout=5000):
+                page.clock.fast_forward(62_000)
+                page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")

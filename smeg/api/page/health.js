@@ -4,7 +4,8 @@ import { button } from "./panel.js";
 import { MAX_ASKED_UNBIDDEN, obstacle, reportPath, silence, since } from "./questions.js";
 import { byId, commands, count, h } from "./words.js";
 
-const AGE_PER_MEMBER = 3; // seconds; so the page sends as many questions an hour in a mesh of any size
+const AGE_PER_MEMBER = 3; // seconds; the members of a larger mesh are asked less often
+const MAX_AGE = 60; // seconds
 const MAX_ASKED_SINGLY = 8; // Single requests cost more, but a silent member does not delay the others.
 const MAX_AGE_CHOSEN = 10; // seconds after which the member whose details are shown is asked again
 const FIRST_STATES = ["healthy", "not healthy", "offline"];
@@ -14,7 +15,7 @@ const memberRows = (world) => world.members.flatMap((node) => [...node.rows.valu
 // Asks the members of small meshes, and gives each row its `problems`. A report does not outlast its member's absence.
 export function followHealth(world) {
   const isUnbidden = world.members.length <= MAX_ASKED_UNBIDDEN && !document.hidden;
-  const maxAge = AGE_PER_MEMBER * world.members.length;
+  const maxAge = Math.min(MAX_AGE, AGE_PER_MEMBER * world.members.length);
   const together = isUnbidden ? world.meshes.filter(({ id }) => askTogether(world, id, maxAge)) : [];
   for (const row of memberRows(world)) {
     if (row.self || obstacle(world, row)) world.answers.forget(reportPath(row));
