@@ -7,7 +7,6 @@ from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.client.outdated_devices import UNCHECKED, list_devices, outdated_since
 from smeg.commands.meshes import LIST_MESHES
-from smeg.errors import suppress_codes
 
 
 @contextmanager
@@ -28,6 +27,4 @@ def noting_outdated_devices(settings: CliSettings, mesh: str | None = None) -> I
 
 
 def _mesh_ids(settings: CliSettings) -> list[str]:
-    with suppress_codes("unknown-command"):
-        return [row["id"] for row in settings.ask(LIST_MESHES({}))["meshes"]]
-    return []
+    return [row["id"] for row in settings.ask(LIST_MESHES({}))["meshes"]]

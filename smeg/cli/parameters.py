@@ -21,7 +21,7 @@ from smeg.commands.meshes import DORMANT_MESHES, LIST_MESHES, MeshRow
 from smeg.commands.node import STATUS
 from smeg.commands.values import SHORT_ID_LENGTH, ProblemRow
 from smeg.edges.system.argument_types import parse_argument
-from smeg.errors import LocalError, SmegError, suppress_codes
+from smeg.errors import LocalError, SmegError
 from smeg.problems.members import EVICTED, REPLACED_BY_RESTORE
 from smeg.util import notation
 from smeg.util.dns_labels import LABEL_RULE, label
@@ -317,8 +317,7 @@ def _default_or_dormant_mesh(settings: CliSettings, values: Mapping[str, Any]) -
     meshes = settings.ask(LIST_MESHES({}))["meshes"]
     names: list[str] = []
     if not meshes:
-        with suppress_codes("unknown-command"):  # The daemon may be older than this command.
-            names = sorted(each["name"] for each in settings.ask(DORMANT_MESHES({}))["meshes"])
+        names = sorted(each["name"] for each in settings.ask(DORMANT_MESHES({}))["meshes"])
     if len(names) > 1:
         raise click.UsageError(f"this node was evicted from {len(names)} meshes; choose one of {', '.join(names)}")
     mesh = names[0] if names else only_mesh_of(settings, meshes)

@@ -16,7 +16,7 @@ _MAX_NAMES = 10
 
 
 def list_devices(ask: Ask, mesh: str) -> list[DeviceRow]:
-    with suppress_codes("unknown-command", "mesh-not-ready"):  # An older daemon, or a mesh that is being joined.
+    with suppress_codes("mesh-not-ready"):  # The mesh is being joined.
         return ask(LIST_DEVICES({"mesh": mesh}))["devices"]
     return []
 

@@ -9,6 +9,8 @@ from typing import Any
 import zmq
 
 from actors.control.edges.server import ControlServer
+from smeg.commands.devices import LIST_DEVICES
+from smeg.commands.meshes import DORMANT_MESHES, LIST_MESHES
 from smeg.commands.protocol import Command
 from smeg.errors import Problem
 
@@ -17,6 +19,15 @@ Answer = Mapping[str, Any] | Problem | None
 Answers = Answer | Callable[[Mapping[str, Any]], Answer]
 """An answer, or a function that makes one from the arguments of the request. The function runs in the server's
 thread."""
+
+
+UNPREPARED = Problem("unknown-command", "nothing was prepared")
+EMPTY_LISTS: dict[str, Answers] = {
+    LIST_MESHES.name: {"meshes": []},
+    DORMANT_MESHES.name: {"meshes": []},
+    LIST_DEVICES.name: {"devices": []},
+}
+"""Many commands ask for these on the side."""
 
 
 class CannedDaemon:
@@ -46,7 +57,7 @@ def canned_daemon(path: Path, group: str = "", viewers: str = "") -> Iterator[Ca
                 asker, command = request
                 daemon.asked.append(command)
                 daemon.heard.set()
-                answer = daemon.answers.get(command.name, Problem("unknown-command", "nothing was prepared"))
+                answer = (EMPTY_LISTS | daemon.answers).get(command.name, UNPREPARED)
                 if callable(answer):
                     answer = answer(command.arguments)
                 if answer is not None:

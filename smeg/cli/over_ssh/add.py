@@ -38,7 +38,7 @@ from smeg.client.ssh.settings import Setting, as_options
 from smeg.commands.invitations import CHECK_MEMBER, GUEST_READS_MESH, MEMBER_NEEDED, AdmissionArguments
 from smeg.commands.members import RoleName
 from smeg.commands.values import MeshName
-from smeg.errors import LocalError, SmegError, suppress_codes
+from smeg.errors import LocalError, SmegError
 from smeg.model.settings.owners import GUEST, owner_tag
 
 _MAX_PARALLEL = 16
@@ -162,8 +162,7 @@ def _check_guest(daemon: LocalNode, admission: AdmissionArguments) -> None:
     """Let the daemon refuse a guest before anything is installed."""
     may_be_guest = "owner" in admission or GUEST in admission["tags"]
     if may_be_guest:
-        with suppress_codes("unknown-command"):  # An older daemon checks only when it creates the token.
-            daemon.ask(CHECK_MEMBER(admission))
+        daemon.ask(CHECK_MEMBER(admission))
 
 
 def _check_guest_without_daemon(options: _MemberOptions) -> None:
