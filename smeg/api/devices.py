@@ -13,8 +13,9 @@ from smeg.api.guests import IgnoredAnswers
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field, svg
 from smeg.client.device_peers import choose_peer
+from smeg.client.device_removal import locate_device, suspend_device
 from smeg.client.device_warnings import default_endpoint_warning
-from smeg.client.devices import NewDeviceFields, NewFiles, locate_device, new_device, prepare_move, suspend_device
+from smeg.client.devices import NewDeviceFields, NewFiles, new_device, prepare_move
 from smeg.client.exported_devices import new_exported_device
 from smeg.client.wg_quick import wg_quick
 from smeg.commands.argument_limits import ADMIN_CERTIFICATE_LIFETIME

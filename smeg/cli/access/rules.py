@@ -30,10 +30,14 @@ from smeg.cli.access.rules_preview import (
     warn_of_lockout,
     warn_of_unable_members,
 )
-from smeg.cli.output import print_labelled, sanitise, show_rows
+from smeg.cli.access.rules_status import (
+    NO_RULES,
+    is_enforced,
+    show_status,
+)
+from smeg.cli.output import sanitise
 from smeg.cli.parameters import Duration, mesh_argument, offline_option
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, shared_options, show_done, show_warning, with_settings
-from smeg.cli.reach import reach_text
 from smeg.cli.settings import CliSettings
 from smeg.client.granting import may_be_admin, not_an_admin
 from smeg.client.rules_undo import restoring_request
@@ -51,14 +55,10 @@ from smeg.commands.rules import (
     ApplyRulesRequest,
     BindingOptions,
     CheckedRules,
-    EnforcingMember,
     LostRules,
-    RulesInForce,
     RulesMistake,
 )
 from smeg.errors import LocalError
-from smeg.model.settings.owners import name_in
-from smeg.util.notation import first_few
 
 _EXAMPLE = """\
 # Access rules (ACL). Whatever no rule allows is denied; replies always pass.
@@ -73,7 +73,6 @@ allow:
   # - {from: all, to: all, ports: icmp}  # ping
   # - {from: laptop, to: internet}  # through an exit node
 """
-NO_RULES = "the mesh has no rules; all traffic is allowed, except from guests"
 
 _trial_option = click.option(
     "--confirm", "trial", type=Duration(MAX_TRIAL_SECONDS), metavar="TIME",
@@ -439,87 +438,8 @@ def status(settings: CliSettings, mesh: str) -> int:
     The exit status is 3 if a member does not enforce the rules yet, or cannot enforce them.
     """
     result = settings.ask(RULES({"mesh": mesh}))
-    settings.show(result, _show_status)
-    return 0 if _is_enforced(result) else UNHEALTHY
-
-
-def _is_enforced(result: RulesInForce) -> bool:
-    """A member that lags only because it is offline does not count."""
-    is_failing = any(row["state"] in ("not yet", "cannot") for row in _lagging(result))
-    return not is_failing and not _without_tunnels(result)
-
-
-def _lagging(result: RulesInForce) -> list[EnforcingMember]:
-    """Empty if the mesh has neither rules nor guests, and so nothing to enforce."""
-    if result["text"] is None and not result["limits_guests"]:
-        return []
-    return [row for row in result["members"] if row["state"] != "enforced"]
-
-
-def _without_tunnels(result: RulesInForce) -> list[EnforcingMember]:
-    return [row for row in result["members"] if not row["has_tunnels"]]
-
-
-def _show_status(result: RulesInForce) -> None:
-    cause = "guests" if result["text"] is None else "rules"
-    for row in _without_tunnels(result):
-        because = f", because the mesh has {cause}" if row["needs_nftables"] else ""
-        print_labelled("problem", f"{row['name']} has no tunnels to non-admins{because}: {row['problem']}", "red")
-    if result["text"] is None:
-        print_labelled("note", NO_RULES, "yellow")
-        _show_conflict(result)
-        _show_bindings(result)
-        _show_guests(result)
-        _show_lagging(result)
-        return
-
-    rows = result["members"]
-    enforcing = sum(row["state"] == "enforced" for row in rows)
-    summary = f"{enforcing} of {len(rows)} members enforce version {result['version']}, signed by {result['by']}"
-    if _is_enforced(result):
-        print_labelled("done", summary, "green")
-    else:
-        print_labelled("problem", summary, "red")
-    if result["trial_until"]:
-        choices = "run `smeg-cli rules confirm` to keep them, or `smeg-cli rules undo` to roll back"
-        print_labelled("next", f"these rules are on trial; {choices}", "cyan")
-    _show_conflict(result)
-    _show_bindings(result)
-    for spoofing_warning in result["unproven"]:
-        print_labelled("note", spoofing_warning, "yellow")
-    _show_guests(result)
-    _show_lagging(result)
-
-
-def _show_bindings(result: RulesInForce) -> None:
-    for each in result.get("stale", ()):
-        print_labelled("note", each["message"], "yellow")
-        if each["hint"]:
-            print_labelled("hint", each["hint"], "cyan")
-    if admins := first_few(result.get("rebinding_admins", ())):
-        note = f"these admins run 2.0.0, whose `rules apply` and `--owner` give old rules to namesakes: {admins}"
-        print_labelled("note", note, "yellow")
-
-
-def _show_lagging(result: RulesInForce) -> None:
-    if lagging := _lagging(result):
-        show_rows(lagging, {"NAME": "name", "STATE": "state", "VERSION": "version", "PROBLEM": "problem"}, ("PROBLEM",))
-
-
-def _show_guests(result: RulesInForce) -> None:
-    for owner, reach in result["reaches"].items():
-        destinations = reach_text(reach, result["void_reach"])
-        print_labelled("note", f"the guest machines of {name_in(owner)} reach {destinations}", "cyan")
-    unconfirmed = [row["name"] for row in result["members"] if row["has_tunnels"] and not row["lists_addresses"]]
-    if result["limits_guests"] and unconfirmed:
-        note = f"these members have not confirmed that they leave guests out: {first_few(unconfirmed)}"
-        print_labelled("note", note, "yellow")
-
-
-def _show_conflict(result: RulesInForce) -> None:
-    for name in result["lost_by"]:
-        note = f"{name} signed other rules meanwhile; those rules are not in force"
-        print_labelled("note", f"{note}; `smeg-cli rules show --lost` prints them", "yellow")
+    settings.show(result, show_status)
+    return 0 if is_enforced(result) else UNHEALTHY
 
 
 def _read_rules(file: str) -> str:

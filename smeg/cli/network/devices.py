@@ -128,7 +128,8 @@ def renew(settings: CliSettings, peer: str | None, no_spare: bool, **values: Unp
     tags and does not appear in the access rules.
     """
     from smeg.cli.network.device_files import issue_files
-    from smeg.client.devices import locate_device, prepare_move
+    from smeg.client.device_removal import locate_device
+    from smeg.client.devices import prepare_move
 
     has_spare = values["spare"] is not None or values["failover"] is not None
     if no_spare and (values["spare"] or values["failover"]):
@@ -230,7 +231,7 @@ def remove(settings: CliSettings, mesh: str, name: str) -> None:
 
     If several peers have a device of this name, an admin has to write NAME.PEER. Other peers remove their own.
     """
-    from smeg.client.devices import remove_device
+    from smeg.client.device_removal import remove_device
 
     result = remove_device(settings.ask, mesh, name)
     show_done(settings, result, f"{name} is no longer in {mesh}")
@@ -248,7 +249,7 @@ def disable(settings: CliSettings, mesh: str, name: str) -> None:
 
     Run this on its peer or an admin. The device keeps its name, its addresses and its tags.
     """
-    from smeg.client.devices import suspend_device
+    from smeg.client.device_removal import suspend_device
 
     result = suspend_device(settings.ask, mesh, name)
     show_done(settings, result, f"{name} is disabled" if result["changed"] else f"{name} was disabled already")
@@ -263,7 +264,7 @@ def disable(settings: CliSettings, mesh: str, name: str) -> None:
 @with_settings
 def enable(settings: CliSettings, mesh: str, name: str) -> None:
     """Let a disabled device connect again, with its existing file."""
-    from smeg.client.devices import locate_device
+    from smeg.client.device_removal import locate_device
 
     peer, label = locate_device(settings.ask, mesh, name)
     result = peer.ask(ENABLE_DEVICE({"mesh": mesh, "name": label}))
