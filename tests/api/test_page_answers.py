@@ -183,7 +183,7 @@ def test_a_large_mesh_is_asked_only_on_request_and_few_at_a_time(browser: Browse
 def test_a_hundred_members_are_asked_again_after_a_minute(browser: Browser, tmp_path: Path) -> None:
     with canned_daemon(tmp_path / "run" / "control.sock") as daemon, api_service(daemon.path) as api:
         team(100).as_admin().serve(daemon)
-        with opened(browser, api) as page:
+        with opened(browser, api, refused=[404]) as page:  # The canned daemon has no reports.
             page.route("**/reports", lambda route: route.fulfill(json={"members": []}))
             page.clock.install()
             with page.expect_response("**/reports"):

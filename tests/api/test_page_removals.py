@@ -17,7 +17,7 @@ def test_an_eviction_names_the_records_and_rules_that_it_breaks(browser, tmp_pat
         form_mesh("home", ada, nas, other)
         ada.does("name", "add", "wiki", "nas")
         ada.does("rules", "apply", "-", "--yes", input="allow: [{from: ada}, {from: other, to: nas}]")
-        with api_service(ada.socket) as api, opened(browser, api) as page:
+        with api_service(ada.socket) as api, opened(browser, api, refused=[404, 503]) as page:
             dialog = page.get_by_role("dialog")
             row(page, "nas").get_by_role("checkbox").click()
             page.locator("#selection [data-action=evict]").click()

@@ -57,7 +57,7 @@ def canned_daemon(path: Path, group: str = "", viewers: str = "") -> Iterator[Ca
                 asker, command = request
                 daemon.asked.append(command)
                 daemon.heard.set()
-                answer = (EMPTY_LISTS | daemon.answers).get(command.name, UNPREPARED)
+                answer = daemon.answers.get(command.name, EMPTY_LISTS.get(command.name, UNPREPARED))
                 if callable(answer):
                     answer = answer(command.arguments)
                 if answer is not None:
