@@ -76,6 +76,13 @@ def test_an_owner_is_a_guest_while_all_her_machines_and_open_invitations_are():
     assert warnings(admin, owner="priya") == []
 
 
+def test_a_warning_names_an_owner_who_was_given_by_her_id():
+    admin = Company(1).hosts[0]
+    add_phone(admin, *GUEST)
+    (warning,) = admin.do("invite", owner="user--priya", member=True)["warnings"]
+    assert warning["message"].startswith("like the other machines of priya, ")
+
+
 def test_a_guest_who_has_replaced_her_only_machine_stays_one():
     admin = Company(1).hosts[0]
     add_phone(admin, *GUEST)
