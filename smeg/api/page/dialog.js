@@ -71,6 +71,7 @@ export function open(title, fields, button, done, dangerous = false) {
   dialogElement().removeAttribute("closedby");
   dialogElement().replaceChildren(element);
   if (!dialogElement().open) dialogElement().showModal();
+  dialogElement().scrollTop = 0; // The previous form may have been scrolled.
   (element.querySelector("input, textarea:not([readonly]), select") ?? element.querySelector("button")).focus();
 }
 
