@@ -20,12 +20,15 @@ def opened(
     refused: Collection[int] = (),
     width: int = 1100,
     height: int = 700,
+    has_touch: bool = False,
 ) -> Iterator[Page]:
     """Opens the page with the token, and waits until it is live. Errors in the page and requests to other sites fail
     the test, except responses with the HTTP statuses in `refused`. Animations are off by default, because they keep
     the CPU busy."""
     context = browser.new_context(
-        viewport={"width": width, "height": height}, reduced_motion="no-preference" if animated else "reduce"
+        viewport={"width": width, "height": height},
+        reduced_motion="no-preference" if animated else "reduce",
+        has_touch=has_touch,
     )
     context.set_default_timeout(1000 * GENEROUS)
     page = context.new_page()

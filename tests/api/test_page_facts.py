@@ -95,6 +95,7 @@ def test_exits_addresses_shares_and_phones_are_shown_and_found(browser: Browser,
         for words in ("is:exit", "is:sharing", f"{ipv4} cy", "192.168.1.", OFFICE6):
             finds(page, "is:phone", "tablet")
             finds(page, words, "cy")
+        finds(page, "is:device", "tablet")
         finds(page, "tabl", "tablet")
         choose(page, "tablet")
         page.get_by_role("button", name="Trace path").click()
