@@ -58,6 +58,7 @@ def test_taps_choose_both_ends_of_a_path(page):
 def test_banners_are_whole_and_a_button_counts_and_shows_the_others(page):
     banners = page.locator("#attention .problem:visible")
     more = page.get_by_role("button", name=re.compile(r"Show \d+ more"))
+    assert 0 < banners.count() < len(PROBLEMS)
     assert more.inner_text() == f"Show {len(PROBLEMS) - banners.count()} more"
     assert banners.first.evaluate(CUTTING_ANCESTORS) == []
     more.tap()
