@@ -20,6 +20,7 @@ from tests.machines.traffic import OFFICE, PRINTER, Running, add_printer, comman
 from tests.machines.user import form_mesh, install, mesh_addresses, ping
 from tests.machines.watching import no_ping_lost, traces_in_the_running_system
 
+NO_RESTART = "/etc/systemd/system/smeg-node.service.d/test.conf"
 PHONE = f"""
 {add_namespace("phone")}
 ip link add phone master wire up type veth peer name eth0 netns phone
@@ -76,6 +77,15 @@ def test_clients_reach_each_other_through_the_relay(machines: list[Machine]) -> 
     assert (member(laptop, desk)["role"], member(laptop, desk)["path"]) == ("client", "relay")
 
 
+def crash_and_clean_up(machine: Machine) -> None:
+    machine.write(NO_RESTART, "[Service]\nRestart=no\n")
+    machine.run(f"systemctl daemon-reload; kill -KILL {DAEMON}")
+    machine.eventually("systemctl is-failed smeg-node")
+    assert "smeg_out" in machine.run("ip link")
+    machine.run(f"smeg-node --clean-up; rm {NO_RESTART}; systemctl daemon-reload; systemctl reset-failed")
+    wait_for_value("the traces", lambda: traces_in_the_running_system(machine), [], 10)
+
+
 def test_the_kernel_relays_two_transfers_of_one_sender_with_and_without_rx_gro_list(
     shared_bed: Bed, machines: list[Machine]
 ) -> None:
@@ -92,16 +102,17 @@ def test_the_kernel_relays_two_transfers_of_one_sender_with_and_without_rx_gro_l
         for address in addresses:
             laptop.eventually(ping(address))
 
-    def packets_that_the_daemon_passes_on() -> int:
+    def packets_that_the_daemon_forwards() -> int:
         return packets_relayed_by_daemon(server, lambda: laptop.run(command(laptop, "transfer", *addresses)))
 
     # A veth interface joins packets only if the other end of its cable has no segmentation offload.
     shared_bed.router.run(f"ethtool -K {server.cable} tso off tx-udp-segmentation off")
     set_features("gro on rx-gro-list on")
-    wait_for("the kernel passes on the data", lambda: packets_that_the_daemon_passes_on() < 50, 10)
+    wait_for("the kernel forwards the data", lambda: packets_that_the_daemon_forwards() < 50, 10)
     assert "smeg_out" in server.run("ip link")
+    crash_and_clean_up(server)
     set_features("gro on rx-gro-list off")
-    wait_for_value("the packets that the daemon passes on", packets_that_the_daemon_passes_on, 0, 10)
+    wait_for_value("the packets that the daemon forwards", packets_that_the_daemon_forwards, 0, 10)
     assert "smeg_out" not in server.run("ip link")
 
 
