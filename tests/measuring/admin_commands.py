@@ -127,13 +127,13 @@ class Admin:
             # It ends in a checkout without its libraries. The command line can still be compared.
             if not api.running or self._curl("GET /meshes", None).returncode == 0:
                 break
-        self._await_rest()
+        self.await_rest()
 
     def by_command_line(self, command: Command) -> float:
         """Raises `LocalError` if the command fails."""
         before = self.cpu_seconds()
         done = self._cli(*command.name.split(), *command.arguments.split())
-        self._await_rest()
+        self.await_rest()
         if done.returncode not in (0, 3):  # 3 is for a problem, such as an offline member.
             raise LocalError("command-failed", done.stderr)
         return self.cpu_seconds() - before
@@ -142,7 +142,7 @@ class Admin:
         """The CPU seconds of a program and the daemon together. Raises `LocalError` if the program fails."""
         before = self.cpu_seconds()
         done = self.run("bash", "-c", 'LC_ALL=C TIMEFORMAT="%3U %3S"; time "$@" >/dev/null', "bash", *argv)
-        self._await_rest()
+        self.await_rest()
         if done.returncode not in (0, 3):
             raise LocalError("command-failed", done.stderr)
         return sum(map(float, done.stderr.split()[-2:])) + self.cpu_seconds() - before
@@ -151,7 +151,7 @@ class Admin:
         """The seconds that a user waits for `setup`, with the whole file and one change. Raises `LocalError`."""
 
         def timed(*argv: str, input: str | None = None) -> tuple[str, float]:
-            self._await_rest()
+            self.await_rest()
             start = time.monotonic()
             done = self.run("smeg-cli", "setup", *argv, input=input)
             if done.returncode not in (0, 3) or "problem:" in done.stdout:
@@ -170,7 +170,7 @@ class Admin:
         """Raises `LocalError` if the request fails."""
         before = self.cpu_seconds()
         done = self._curl(command.request, command.body)
-        self._await_rest()
+        self.await_rest()
         if done.returncode != 0:
             raise LocalError("command-failed", done.stdout or done.stderr)
         return self.cpu_seconds() - before
@@ -183,19 +183,23 @@ class Admin:
 
     def _curl(self, request: str, body: Mapping[str, object] | None) -> CompletedProcess[str]:
         method, path = request.split()
-        token_file = self._host.folder / "token"
-        token = token_file.read_text().strip() if token_file.exists() else ""
         options = ["--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--request", method]
-        options += ["--header", f"Authorization: Bearer {token}"]
+        options += ["--header", f"Authorization: Bearer {self.token}"]
         if body is not None:
             options += ["--json", "@-"]
         return self.run("curl", *options, f"http://127.0.0.1:51880/api/v2{path}", input=json.dumps(body))
+
+    @property
+    def token(self) -> str:
+        """That of the API. Empty until it has started."""
+        file = self._host.folder / "token"
+        return file.read_text().strip() if file.exists() else ""
 
     def cpu_seconds(self) -> float:
         assert self.node.daemon is not None
         return processor_seconds(self.node.daemon.pid)
 
-    def _await_rest(self) -> None:
+    def await_rest(self) -> None:
         assert self.node.daemon is not None
         for _ in _attempts("the daemon rests", pause_seconds=0):
             before = self.cpu_seconds()
