@@ -57,9 +57,11 @@ def commands(rules: str) -> list[Command]:
     """`rules` is the text that the API applies."""
     mesh = f"/meshes/{MESH}"
     guest = {"owner": "sam", "lasts": "30d", "reach": ["m0:ssh"], "member": True}
+    guest_file = {"name": "reader", "owner": "lou", "lasts": "30d", "reach": ["m0:ssh"]}
     service = {"providers": ["m0", "m1"], "ports": ["80"]}
     return [
         Command("rules check", "rules.yaml", f"POST {mesh}/rules/check", {"text": rules}),
+        Command("rules diff", "rules.yaml", f"POST {mesh}/rules/diff", {"text": rules}),
         Command("rules apply", "rules.yaml --yes", f"PUT {mesh}/rules", {"text": rules}),
         Command("why --port", "22 m4 m0", "GET /allowed?source=m5&destination=m0&port=22"),
         Command("grant", "m0 --tag web", f"POST {mesh}/grants", {"node": "m1", "tags": ["web"]}),
@@ -69,6 +71,7 @@ def commands(rules: str) -> list[Command]:
         Command("setup diff", "setup.yaml", f"POST {mesh}/setup/diff", {"text": "splitDns: {lan: m1}"}),
         Command("setup apply", "setup.yaml", f"PUT {mesh}/setup", {"text": "splitDns: {lan: m1}"}),
         Command("device add", "phone{n}", f"POST {mesh}/device-files", {"name": "tablet{n}"}),
+        Command("device add --reach", "m0:ssh pad --owner kim --lasts 30d", f"POST {mesh}/device-files", guest_file),
         Command("evict-owner", "p3 --yes", f"POST {mesh}/owners/p4/evictions", {}),
         Command("status", "", "GET /status"),
         Command("members", "", f"GET {mesh}/members"),
