@@ -8,7 +8,8 @@ from ipaddress import IPv4Network
 
 from msgspec import Struct, field
 
-from actors.paths.ml_kem import INSTALLED, MlKem
+from actors.paths.edges.installed_ml_kem import INSTALLED
+from actors.paths.ml_kem import MlKem
 from actors.runtime.address import ActorKind
 from actors.runtime.base import AnyActor
 from actors.store.actor import Disk

@@ -5,13 +5,12 @@ this secret, both identities and the transcript, so the key is valid for no othe
 """
 
 import hashlib
+import hmac
 
-from cryptography.hazmat.primitives.hashes import SHA256
-from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from msgspec import Struct
 
 from actors.paths.ml_kem import CIPHERTEXT_BYTES, SEED_BYTES, MlKem
-from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret
+from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.errors import RemoteError
 
 FINGERPRINT_BYTES = 16
@@ -60,4 +59,6 @@ def fingerprint(key: Secret | None) -> bytes:
 def _derive(shared: bytes, public: bytes, ciphertext: bytes, parties: Parties) -> Secret:
     salt = hashlib.sha256(public + ciphertext).digest()
     info = _DOMAIN + b"\0".join((parties.mesh.encode(), *parties.initiator, *parties.responder))
-    return Secret(HKDF(SHA256(), KEY_BYTES, salt, info).derive(shared))
+    # HKDF for a key of one block. Importing it from `cryptography` would take 7 MiB.
+    extracted = hmac.digest(salt, shared, "sha256")
+    return Secret(hmac.digest(extracted, info + b"\1", "sha256"))

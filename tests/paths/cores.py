@@ -7,6 +7,7 @@ from math import inf
 from random import Random
 
 from actors.paths.core import Paths
+from actors.paths.edges.installed_ml_kem import INSTALLED
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore
@@ -46,7 +47,15 @@ class Cores:
         """Give a node a new core."""
         node, random = self.nodes[key], Random(self._seed)
         self.cores[key] = Paths(
-            MESH.id, key, node.identity, node.curve, random, lambda: WALL + int(self.now), random.randbytes
+            MESH.id,
+            key,
+            node.identity,
+            node.curve,
+            random,
+            lambda: WALL + int(self.now),
+            random.randbytes,
+            True,
+            INSTALLED,
         )
         self.reports[key] = m.PathsChanged(MESH.id)
 

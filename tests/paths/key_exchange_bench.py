@@ -6,7 +6,7 @@ from itertools import count
 from random import Random
 
 from actors.paths.core import Paths
-from actors.paths.ml_kem import INSTALLED
+from actors.paths.edges.installed_ml_kem import INSTALLED
 from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import Secret

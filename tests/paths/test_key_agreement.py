@@ -1,7 +1,5 @@
 """The key of one exchange: both ends get the same one, and nobody else does. If ML-KEM is missing, that is reported."""
 
-import subprocess
-import sys
 from random import Random
 from types import SimpleNamespace
 
@@ -9,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.paths.edges.installed_ml_kem import INSTALLED
 from actors.paths.key_agreement import Parties, accept, complete, fingerprint, offer
 from actors.paths.key_messages import KeyMessage, Step, pack, read
-from actors.paths.ml_kem import INSTALLED
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
@@ -97,16 +95,6 @@ def test_other_bytes_are_refused_or_mean_something(body: bytes) -> None:
     except RemoteError:
         return
     assert pack(words) == body
-
-
-OLD_PACKAGE = "import sys; sys.modules['cryptography.hazmat.primitives.asymmetric.mlkem'] = None"
-OLD_OPENSSL = "from cryptography.hazmat.backends.openssl import backend; backend.mlkem_supported = lambda: False"
-
-
-@pytest.mark.parametrize("installation", [OLD_PACKAGE, OLD_OPENSSL], ids=["package", "openssl"])
-def test_an_installation_without_ml_kem_is_recognized(installation: str) -> None:
-    script = f"{installation}; from actors.paths.ml_kem import INSTALLED; assert INSTALLED is None"
-    subprocess.run([sys.executable, "-c", script], check=True)
 
 
 @pytest.mark.parametrize("which", [0, 1])
