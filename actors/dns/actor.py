@@ -33,6 +33,7 @@ from actors.runtime.address import ActorKind
 from actors.runtime.base import Actor
 from actors.runtime.interface import Runtime
 from smeg import messages as m
+from smeg.dns.dns_messages import query_name
 from smeg.dns.zone import Zone
 from smeg.dns.zone_meshes import SHORT_LABEL
 from smeg.errors import LocalError, Problem
@@ -265,7 +266,8 @@ class DnsActor(Actor[Inbox, Outbox]):
                 self._answer(query, client, now)
 
     def _answer(self, query: ReceivedQuery, client: ThisHost | OtherMember, now: float) -> None:
-        self._name_check.note_query(query.raw)
+        if self._name_check.watches_queries:
+            self._name_check.note_query(query_name(query.raw))
         choice = route_query(query.raw, client)
         if not isinstance(choice, FromZone):
             self._non_zone_query_count += 1

@@ -35,6 +35,8 @@ for name, module in sys.modules.items():
         if isinstance(value, type) and value.__module__ == name and "__dataclass_fields__" in vars(value):
             print(value.__name__)
 """
+# The installed service writes /etc/hosts, but has no DNS server.
+IMPORT_THE_SERVICE = "import actors.daemon, actors.dns.hosts_actor"
 COUNT_YAML_PARSES = """
 import sys, yaml
 from actors import daemon, program
@@ -56,6 +58,13 @@ def modules(report: str) -> Counter[str]:
     return Counter(set(re.findall(r"import '((?:smeg|actors|scenarios)(?:\.\w+)*)' #", report)))
 
 
+def libraries(report: str) -> Counter[str]:
+    # The modules before the project's first module depend on the installation.
+    _, since_first = re.split(r"import '(?:smeg|actors)' #", report, maxsplit=1)
+    packages = set(re.findall(r"import '([a-z]\w*)[\w.]*' #", since_first))
+    return Counter(packages - sys.stdlib_module_names - {"smeg", "actors"})
+
+
 def test_the_root_helper(tmp_path: Path) -> None:
     command = [sys.executable, "-v", "-c", UNTIL_THE_FORK, "--clean-up", "--state-dir", tmp_path]
     report = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=GENEROUS).stderr
@@ -67,6 +76,13 @@ def test_the_dataclasses_of_the_daemon() -> None:
     """A dataclass compiles its methods at each start, which takes longer than loading a module. A struct does not."""
     names = subprocess.check_output([sys.executable, "-c", LIST_DATACLASSES], text=True, timeout=GENEROUS)
     check({"dataclasses-of-daemon": Counter(names.split())}, 0)
+
+
+def test_the_libraries_of_the_service() -> None:
+    """`cryptography` would take 9 MiB, and dnspython 4 MiB."""
+    command = [sys.executable, "-v", "-c", IMPORT_THE_SERVICE]
+    report = subprocess.check_output(command, stderr=subprocess.STDOUT, text=True, errors="replace", timeout=GENEROUS)
+    check({"libraries-of-service": libraries(report)}, 0)
 
 
 def test_the_configuration_is_parsed_once(tmp_path: Path) -> None:
@@ -91,9 +107,7 @@ def test_the_libraries_of_status_on_a_terminal(tmp_path: Path) -> None:
         with process(daemon.path, "status", stdout=output, env={**os.environ, **VERBOSE, "COLUMNS": "60"}) as status:
             report = status.communicate(timeout=GENEROUS)[1].decode(errors="replace")
     assert status.returncode == 0
-    # The modules before the project's first module depend on the installation.
-    packages = set(re.findall(r"import '([a-z]\w*)[\w.]*' #", report.partition("import 'smeg' #")[2]))
-    check({"libraries-of-status": Counter(packages - sys.stdlib_module_names - {"smeg"})}, 0)
+    check({"libraries-of-status": libraries(report)}, 0)
 
 
 def test_a_daemon_with_a_mesh_and_the_command_status(world: World) -> None:

@@ -13,8 +13,7 @@ from msgspec import Struct, field
 
 from actors.dns.resolver_checks import RANDOM_BYTES, ResolverChecks, dns_failure, hosts_file_failure
 from smeg import messages as m
-from smeg.dns.dns_messages import query_name
-from smeg.dns.zone_meshes import CHECK_LABEL_PREFIX, dotted
+from smeg.dns.zone_meshes import CHECK_LABEL_PREFIX, Name, dotted
 from smeg.edges.dns.host_resolver import addresses_of, name_sources, settings_fingerprint
 from smeg.edges.dns.local_servers import dns_sockets
 from smeg.util.schedule import Schedule
@@ -67,11 +66,13 @@ class NameCheck:
         if self._running is not None:
             self._running.is_outdated = True
 
-    def note_query(self, raw: bytes) -> None:
-        """Call this for each query that reaches the DNS server."""
-        if self._running is None and all(result is m.CheckResult.FOUND for result in self.results.values()):
-            return
-        name = dotted(query_name(raw))
+    @property
+    def watches_queries(self) -> bool:
+        return self._running is not None or any(result is not m.CheckResult.FOUND for result in self.results.values())
+
+    def note_query(self, labels: Name) -> None:
+        """While `watches_queries`, call this with the name of each query that reaches the DNS server."""
+        name = dotted(labels)
         if self._running is not None and self._running.name == f"{name}.":
             self._running.has_arrived = True
         elif not name.startswith(CHECK_LABEL_PREFIX):
