@@ -8,6 +8,7 @@ import sys
 from collections import Counter
 from pathlib import Path
 
+from actors.host.edges import table_holder
 from scenarios.real.hosts import World
 from tests.budgets.judging import check
 from tests.cli.commands import STATUS, process
@@ -70,6 +71,14 @@ def test_the_root_helper(tmp_path: Path) -> None:
     report = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=GENEROUS).stderr
     assert "forked" in report.splitlines(), report
     check({"modules-of-root-helper": modules(report)}, HEADROOM)
+
+
+def test_the_table_holder() -> None:
+    folder = str(Path(table_holder.__file__).parent)
+    command = [sys.executable, "-ISBv", "-c", f"import sys; sys.path.append({folder!r}); import table_holder"]
+    report = subprocess.check_output(command, stderr=subprocess.STDOUT, text=True, errors="replace", timeout=GENEROUS)
+    loaded = set(re.findall(r"import '(\w+)' #", report))
+    assert loaded & {"ctypes", "collections", "contextlib", "re", "typing"} == {"ctypes"}
 
 
 def test_the_dataclasses_of_the_daemon() -> None:

@@ -186,6 +186,22 @@ def a_holder_that_could_not_be_started_is_started_for_the_same_table_later() -> 
         assert (owned.error, [_copies(each) for each in _holders()]) == ("", [{MESH}])
 
 
+def _anonymous_kib(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/status").read_text().partition("RssAnon:")[2].split()[0])
+
+
+def an_idle_holder_keeps_no_copy_of_the_ruleset() -> None:
+    with closing(OwnedTables()) as owned:
+        owned.ensure(MESH, ACL)
+        (holder,) = _holders()
+        before = _anonymous_kib(holder)
+        chains = "".join(f"chain other{number} {{\n}}\n" for number in range(400))
+        for number in range(20):
+            subprocess.run(["nft", "-f", "-"], input=f"table inet t{number} {{\n{chains}}}\n", text=True, check=True)
+        owned.ensure(TABLE, KILL_SWITCH)
+        wait_for("the holder is small again", lambda: _anonymous_kib(holder) < before + 1024, 10)
+
+
 CHECKS = (
     after_a_crash_the_copies_outlast_firewall_reloads_until_the_interfaces_are_gone,
     the_next_daemon_replaces_one_copy_after_the_other,
@@ -198,4 +214,5 @@ CHECKS = (
     the_copies_outlast_a_restart_of_the_actor_and_leave_no_zombie,
     tables_are_held_with_thousands_of_descriptors_and_again_after_their_holder_was_killed,
     a_holder_that_could_not_be_started_is_started_for_the_same_table_later,
+    an_idle_holder_keeps_no_copy_of_the_ruleset,
 )

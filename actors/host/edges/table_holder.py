@@ -10,8 +10,10 @@ another daemon has replaced that table, or no mesh interface is left. It exits w
 
 The arguments are the daemon's PID, the prefix of mesh interfaces, the main table, its exit chains (joined by commas),
 and the *guard chains*: a daemon never loads a table with such a chain without a copy. This file imports only the
-standard library, and not `re`, so that the process stays small.
+standard library, and not `re`, `typing`, `collections` or `contextlib`, so that the process stays small.
 """
+
+# ruff: noqa: SIM105
 
 import ctypes
 import errno
@@ -22,8 +24,10 @@ import socket
 import stat
 import struct
 import sys
-from collections.abc import Collection, Iterator, Mapping
-from contextlib import suppress
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Mapping
 
 LIFT_SIGNAL = signal.SIGUSR1
 _LIBRARY = "libnftables.so.1"
@@ -89,8 +93,10 @@ class _LiftRequests:
         chains = chains_of(copy).intersection(self._exit_chains)
         commands = [f"{verb} chain inet {copy} {chain}\n" for verb in ("flush", "delete") for chain in chains]
         if commands and (error := nftables.run("".join(commands).encode())):
-            with suppress(OSError):  # A terminal may be gone. The sender notices that the chains remain.
+            try:
                 os.write(sys.stderr.fileno(), f"cannot lift the kill switch in {copy}: {error}\n".encode())
+            except OSError:  # A terminal may be gone. The sender notices that the chains remain.
+                pass
         return True
 
 
@@ -110,6 +116,10 @@ class _Nftables:
         first_line = errors.decode(errors="replace").strip().partition("\n")[0]
         return (first_line or "nftables gave no reason") if status else ""
 
+    def drop_cache(self) -> None:
+        """The library keeps its copy of the ruleset until a command finds it outdated. An empty one reads nothing."""
+        self.run(b"")
+
 
 def main() -> None:
     _, _daemon, interface_prefix, main_table, exit_chains, *guard_chains = sys.argv
@@ -122,6 +132,7 @@ def main() -> None:
         return
     for command in _commands():
         _reply(nftables.run(command))
+        nftables.drop_cache()
         _release_free_memory()
 
     # An inherited pipe would keep the daemon's parent waiting.
@@ -145,8 +156,10 @@ def _commands() -> Iterator[bytes]:
 
 
 def _reply(line: str) -> None:
-    with suppress(BrokenPipeError):  # The daemon was killed during the command.
+    try:
         os.write(sys.stdout.fileno(), f"{line}\n".encode())
+    except BrokenPipeError:  # The daemon was killed during the command.
+        pass
 
 
 def _hold_as_orphan(
@@ -207,16 +220,20 @@ def _wait_for_change(subscriptions: list[socket.socket], lifts: _LiftRequests) -
         poller.register(descriptor, select.POLLIN)
     poller.poll()
     for sock in subscriptions:
-        with suppress(OSError):  # The queue is empty, or has overflowed.
+        try:
             while sock.recv(1):
                 pass
+        except OSError:  # The queue is empty, or has overflowed.
+            continue
 
 
 def _dump(request: int) -> list[dict[int, bytes]]:
     """The attributes of each nftables object of one kind, in the family `inet`. Raises `OSError`."""
     for _ in range(_MAX_DUMPS):
-        with suppress(InterruptedError):
+        try:
             return list(_dump_once(request))
+        except InterruptedError:
+            continue
     raise OSError(errno.EBUSY, "the nftables ruleset keeps changing")
 
 
