@@ -9,7 +9,8 @@ A timeout grows with the RTT (`margin`), and with the member's *lag*: the second
 its work. Times are monotonic seconds. `read_until` is the time up to which this node has read all incoming messages.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import filterfalse, islice, takewhile
 from math import inf
 
 from actors.heartbeat.local_health import CONTROL_PINGS
@@ -191,7 +192,7 @@ class Probes:
             due = self._pings_due(read_until, now)
 
         due.sort(key=lambda key: self.monitored[key].ping_at)
-        within_budget = [key for key in due if self._budget.try_spend(Cost.PING, now, is_essential=True)]
+        within_budget = list(takewhile(lambda _: self._budget.try_spend(Cost.PING, now, is_essential=True), due))
 
         for key in within_budget:
             member = self.monitored[key]
@@ -241,12 +242,17 @@ class Probes:
 
         silent = set(pinged)
         last_seen: dict[NodeKey, float] = {}
-        for key, member in self.monitored.items():
-            is_past_grace = member.last_seen <= now
-            if is_past_grace and key not in silent and not self.is_metered(key):
-                last_seen[key] = member.last_seen
-        oldest_first = sorted(last_seen, key=lambda key: last_seen[key])
+        for key in self._unmetered():
+            seen_at = self.monitored[key].last_seen
+            is_past_grace = seen_at <= now
+            if is_past_grace and key not in silent:
+                last_seen[key] = seen_at
+        oldest_first = sorted(last_seen, key=last_seen.__getitem__)
         return oldest_first[-CONTROL_PINGS:]
+
+    def _unmetered(self) -> Iterator[NodeKey]:
+        """The monitored members for which `is_metered` is false."""
+        return iter(()) if self._own in self._metered else filterfalse(self._metered.__contains__, self.monitored)
 
     def time_out(self, read_until: float, is_cut_off: bool) -> list[NodeKey]:
         """Mark and return the members whose timeout is over."""
@@ -262,20 +268,20 @@ class Probes:
 
     def _may_time_out(self, is_cut_off: bool) -> list[tuple[NodeKey, MonitoredMember]]:
         """While this node's link may be down (`is_cut_off`), a member times out only if no other can test that link."""
+        keys: Iterable[NodeKey] = self._pinged
+        if is_cut_off and self._have_control_targets():
+            keys = filter(self._metered.__contains__, keys)
+
         candidates = []
-        for key, member in self._pinged.items():
-            if not member.pings or member.timed_out:
-                continue
-            awaits_link_test = is_cut_off and self._has_control_target(key)
-            if not awaits_link_test:
+        for key in keys:
+            member = self._pinged[key]
+            if member.pings and not member.timed_out:
                 candidates.append((key, member))
         return candidates
 
-    def _has_control_target(self, key: NodeKey) -> bool:
-        """Whether a ping to another monitored member can test this node's link while this member is silent."""
-        if self.is_metered(key):
-            return False
-        return any(other != key and not self.is_metered(other) for other in self.monitored)
+    def _have_control_targets(self) -> bool:
+        """Whether, while any unmetered member is silent, a ping to another one can test this node's link."""
+        return len(list(islice(self._unmetered(), 2))) == 2
 
     @property
     def timed_out(self) -> frozenset[NodeKey]:
