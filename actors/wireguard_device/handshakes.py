@@ -171,23 +171,27 @@ class HandshakeStarter:
         restarts = _pop_due(self._restarts, schedule.now, BATCH - len(keepalives))
         if len(keepalives) + len(restarts) == BATCH:
             self._next_batch_at = schedule.now + BATCH_INTERVAL
-        self._start(keepalives, restarts)
+        can_dial = self._interface.can_dial
+        self._start(list(filter(can_dial, keepalives)), list(filter(can_dial, restarts)))
         return keepalives + restarts
 
     def _start(self, keepalives: list[bytes], restarts: list[bytes]) -> None:
+        """All these peers have an endpoint."""
         interface = self._interface
         may_have_roamed = self._planner.view.needs_keepalives
-        stats = interface.read_stats() if may_have_roamed or restarts else {}
+        # WireGuard reports only all peers at once, which is slow with thousands.
+        needs_stats = restarts or (may_have_roamed and keepalives)
+        stats = interface.read_stats() if needs_stats else {}
         # If WireGuard is given the endpoint that it already uses, it chooses its source address again. Otherwise
         # wireguard-go would use an address that the host has lost for another 15 s.
         endpoints: dict[bytes, Endpoint | None] = {}
-        for key in filter(interface.can_dial, keepalives):
+        for key in keepalives:
             sets_endpoint = may_have_roamed and key in stats
             endpoints[key] = stats[key].endpoint if sets_endpoint else None
         interface.send_keepalives(endpoints)
 
         without_handshake = [key for key in restarts if key in stats and stats[key].age is None]
-        failed = {key: interface.planned[key].endpoint for key in without_handshake if interface.can_dial(key)}
+        failed = {key: interface.planned[key].endpoint for key in without_handshake}
         interface.send_keepalives(failed, restart=True)
 
 

@@ -1,10 +1,12 @@
 """The tunnels in which WireGuard would not find the planned path by itself."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+
+import pytest
 
 from actors.wireguard_device.drift import drifted_to_relay, former_keys_at_stale_relays
 from actors.wireguard_device.handshakes import HandshakeStarter, sessions_unknown_to_relays
-from actors.wireguard_device.interface import Interface
+from actors.wireguard_device.interface import Interface, Stats
 from actors.wireguard_device.interface_planner import InterfacePlanner
 from scenarios.simulated.fakes import LiteralUnderlay
 from smeg import messages as m
@@ -18,6 +20,7 @@ from smeg.model.tunnels.interface import InterfaceSpec, PeerStats, WgPeer
 from smeg.paths.endpoint_search import EndpointSearches
 from smeg.paths.view import View
 from smeg.util.replacing import replace
+from smeg.util.schedule import Schedule
 from tests.helpers.builders import WALL
 from tests.paths.sample_members import MESH, NOBODY, clients, everybody, peers, view_of
 
@@ -69,12 +72,11 @@ def with_relay(relay: NodeKey) -> Members:
     return everybody().change({CLIENT: replace(client, record=replace(client.record, via=(relay,)))})
 
 
-def is_reset_by_new_relay(tunnel: PeerStats) -> bool:
-    """Whether a peer resets this tunnel when it learns that it has become the relay of `CLIENT`."""
-    key = wireguard(CLIENT)
+def starter_of_new(read_stats: Callable[[], Stats]) -> tuple[HandshakeStarter, Interface, InterfacePlanner]:
+    """The parts of the peer `NEW`, which knows no members yet."""
     planner = InterfacePlanner(replace(view_of(NEW), members=Members()), LiteralUnderlay(), lambda: WALL)
     backend = DryRunBackend()
-    backend.handshakes = lambda: {key: tunnel}
+    backend.handshakes = read_stats
 
     def open_backend(spec: InterfaceSpec) -> DryRunBackend:
         backend.open(spec)
@@ -82,6 +84,27 @@ def is_reset_by_new_relay(tunnel: PeerStats) -> bool:
 
     interface = Interface(InterfaceSpec("test", Secret(bytes(range(32))), 51820, 1420), open_backend, (51820,))
     interface.open()
+    margin = TimeoutMargin[bytes]()
+    starter = HandshakeStarter(interface, planner, EndpointSearches(interface.public_key, margin), margin)
+    return starter, interface, planner
+
+
+@pytest.mark.parametrize(("member", "expected"), [(CLIENT, 0), (PEER, 1)], ids=["client", "peer"])
+def test_the_counters_of_all_tunnels_are_read_only_for_one_that_can_be_dialled(member: NodeKey, expected: int) -> None:
+    reads = []
+    starter, interface, planner = starter_of_new(lambda: reads.append(1) or {})
+    planner.handle(m.MembersChanged(MESH.id, with_relay(NEW)))
+    interface.apply(planner.update_plan(0.0))
+    interface.public_key = b"\xff" * 32  # The end with the higher key looks for a handshake before it starts one.
+    starter.plan_applied([wireguard(member)], wait=1.0, now=0.0)
+    assert starter.act(Schedule(10.0)) == [wireguard(member)]
+    assert len(reads) == expected
+
+
+def is_reset_by_new_relay(tunnel: PeerStats) -> bool:
+    """Whether a peer resets this tunnel when it learns that it has become the relay of `CLIENT`."""
+    key = wireguard(CLIENT)
+    starter, interface, planner = starter_of_new(lambda: {key: tunnel})
     planner.handle(m.MembersChanged(MESH.id, with_relay(FORMER)))
     interface.apply(planner.update_plan(0.0))
     before = dict(planner.relayed)
@@ -89,8 +112,6 @@ def is_reset_by_new_relay(tunnel: PeerStats) -> bool:
 
     planner.handle(m.MembersChanged(MESH.id, with_relay(NEW)))
     plan = planner.update_plan(1.0)
-    margin = TimeoutMargin[bytes]()
-    starter = HandshakeStarter(interface, planner, EndpointSearches(interface.public_key, margin), margin)
     starter.change_relays(before, plan.peers, 1.0)
     _, added = interface.apply(plan)
     return key in added
