@@ -58,6 +58,15 @@ def test_only_the_deep_parts_of_json_are_dropped() -> None:
     assert parse_json(orjson.dumps(wide)) == wide
 
 
+@pytest.mark.parametrize("siblings", [0, 1, 100])
+def test_json_is_cut_exactly_below_the_deepest_level_whatever_stands_beside_it(siblings: int) -> None:
+    def nested(levels: int, core: bytes) -> bytes:
+        return b"[" + b"[]," * siblings + b"[" * (levels - 1) + core + b"]" * levels
+
+    assert orjson.dumps(parse_json(nested(MAX_DEPTH, b"1"))) == nested(MAX_DEPTH, b"1")
+    assert orjson.dumps(parse_json(nested(MAX_DEPTH + 1, b"1"))) == nested(MAX_DEPTH, b"null")
+
+
 @pytest.mark.parametrize("declared", sorted(READERS))
 def test_a_reader_takes_every_odd_body(mesh: MeshWithLiar, declared: str) -> None:
     read, (_, valid) = READERS[declared], example(mesh, declared)

@@ -16,14 +16,20 @@ MAX_DEPTH = 32
 def parse_json(data: bytes) -> Any:
     """Raises `ValueError`."""
     value = orjson.loads(data)
-    if data.count(b"[") + data.count(b"{") > MAX_DEPTH:
-        _cut_deep_parts(value)
+    brackets = data.count(b"[") + data.count(b"{")
+    if brackets > MAX_DEPTH:
+        _cut_deep_parts(value, brackets)
     return value
 
 
-def _cut_deep_parts(value: object) -> None:
+def _cut_deep_parts(value: object, brackets: int) -> None:
+    """`brackets`: the opening ones in the text, of which each list and each object has one."""
     level: list[Any] = [value] if isinstance(value, list | dict) else []
-    for _ in range(MAX_DEPTH - 1):
+    for depth in range(1, MAX_DEPTH):
+        # Each further level needs one of the remaining brackets. So the cells of a long table are not looked at.
+        brackets -= len(level)
+        if depth + brackets <= MAX_DEPTH:
+            return
         contents = (each.values() if isinstance(each, dict) else each for each in level)
         level = [item for items in contents for item in items if isinstance(item, (list, dict))]
     for container in level:
