@@ -12,7 +12,10 @@ stays listed. An attempt has failed if its row in `tried` is the newer one. Ages
 | `tried_lost4` | the sources that have lost a row to their budget, or to a full set |
 """
 
-from collections.abc import Collection, Iterator, Mapping
+import struct
+from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import cache
+from ipaddress import ip_address
 from itertools import product
 
 from smeg.acl.entities import Entity, Kind
@@ -32,6 +35,8 @@ FIRST_ROWS, ROWS_PER_HOUR = 64, 10
 _PRIORITIES = {"tried": -(2**31) + 2, "passed": 2**31 - 2}
 """Only conntrack's confirmation comes later than `passed`."""
 _TCP = 6
+_ROW_KEYS = {4: struct.Struct(">4s4sB3xH2x"), 6: struct.Struct(">16s16sB3xH2x")}
+"""By IP version. The kernel pads each part of a key to four bytes."""
 Ages = Mapping[tuple[str | int, ...], int]
 """The seconds since each element of a set was updated, by the parts of its key."""
 
@@ -46,7 +51,6 @@ def log_table_for(mesh_address: Address) -> str:
 
 
 def log_sets() -> str:
-    """The kernel lists them in this order, so an attempt that succeeds during a listing is not missing in `passed`."""
     lines = [f"set began {{ type inet_proto; flags timeout; elements = {{ 0 timeout {KEPT_SECONDS}s }}; }}"]
     dynamic = "flags dynamic, timeout; gc-interval 10m;"
     for point, version in product(_PRIORITIES, FAMILIES):
@@ -142,8 +146,31 @@ def _beyond_rules(point: str, version: int) -> list[str]:
     return [f"update @{point}_{kind}{version} {{ {source} }} accept" for kind in ("beyond", "lost")]
 
 
+def ages_by_set(expiries: Callable[[str], Mapping[bytes, int]]) -> dict[str, Ages]:
+    """`expiries` reads a set: the seconds that each element has left, by its key in the kernel's format."""
+
+    def ages(name: str) -> Iterator[tuple[bytes, int]]:
+        return ((key, max(0, KEPT_SECONDS - left)) for key, left in expiries(name).items())
+
+    @cache
+    def text(address: bytes) -> str:
+        return str(ip_address(address))
+
+    sets: dict[str, Ages] = {"began": {tuple(key): age for key, age in ages("began")}}
+    # `tried` comes first, so an attempt that succeeds during a listing is not missing in `passed`.
+    for point, version in product(_PRIORITIES, FAMILIES):
+        rows: dict[tuple[str | int, ...], int] = {}
+        for key, age in ages(f"{point}{version}"):
+            source, destination, protocol, port = _ROW_KEYS[version].unpack(key)
+            rows[text(source), text(destination), protocol, port] = age
+        sets[f"{point}{version}"] = rows
+        for name in (f"{point}_beyond{version}", f"{point}_lost{version}"):
+            sets[name] = {(text(source),): age for source, age in ages(name)}
+    return sets
+
+
 def interpret(sets: Mapping[str, Ages], tolerance: float) -> ConnectionLog:
-    """`tolerance`: the seconds by which the ages of one packet's two rows can differ. Raises `KeyError`."""
+    """`tolerance`: the seconds by which the ages of one packet's two rows can differ."""
     attempts: list[Attempt] = []
     incomplete: set[str] = set()
     for version in FAMILIES:

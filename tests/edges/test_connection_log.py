@@ -188,3 +188,12 @@ def test_an_open_connection_stays_fresh_and_a_later_failure_is_listed_too(site: 
         assert ages[at.router, "udp", 514, "passed"] <= 1
         assert ages[at.router, "tcp", 80, "failed"] < ages[at.router, "tcp", 80, "passed"]
     assert len(ages) == 6
+
+
+def test_a_table_that_was_deleted_is_an_error_and_no_empty_log(site: Site) -> None:
+    script = DAEMON.replace("ConnectionLogs(sys.exit)", "ConnectionLogs(print)")
+    script = script.replace("logs.read(", "import os; os.system('nft flush ruleset'); logs.read(")
+    done = site.router.run([sys.executable, "-c", script, "True"], input=log_chains(["smeg-test"], (SELF,), 51800))
+    error, log = done.stdout.splitlines()
+    assert error.startswith("cannot read the connection log: ")
+    assert msgspec.json.decode(log, type=ConnectionLog) == ConnectionLog(not_recorded="failed")

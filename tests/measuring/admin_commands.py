@@ -142,13 +142,13 @@ class Admin:
         return self.cpu_seconds() - before
 
     def cost_with_client(self, *argv: str) -> float:
-        """The CPU seconds of a program and the daemon together. Raises `LocalError` if the program fails."""
-        before = self.cpu_seconds()
+        """The CPU seconds of a program, the daemon and its tools. Raises `LocalError` if the program fails."""
+        before = self.cpu_seconds(with_children=True)
         done = self.run("bash", "-c", 'LC_ALL=C TIMEFORMAT="%3U %3S"; time "$@" >/dev/null', "bash", *argv)
         self.await_rest()
         if done.returncode not in (0, 3):
             raise LocalError("command-failed", done.stderr)
-        return sum(map(float, done.stderr.split()[-2:])) + self.cpu_seconds() - before
+        return sum(map(float, done.stderr.split()[-2:])) + self.cpu_seconds(with_children=True) - before
 
     def time_setup(self) -> Iterator[tuple[str, float]]:
         """The seconds that a user waits for `setup`, with the whole file and one change. Raises `LocalError`."""
@@ -198,9 +198,9 @@ class Admin:
         file = self._host.folder / "token"
         return file.read_text().strip() if file.exists() else ""
 
-    def cpu_seconds(self) -> float:
+    def cpu_seconds(self, with_children: bool = False) -> float:
         assert self.node.daemon is not None
-        return processor_seconds(self.node.daemon.pid)
+        return processor_seconds(self.node.daemon.pid, with_children)
 
     def await_rest(self) -> None:
         assert self.node.daemon is not None

@@ -3,17 +3,16 @@
 A table outlives the daemon as long as its mesh has an interface. A failure here never affects the access rules.
 """
 
+import struct
 import time
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
-
-import msgspec
-from msgspec import Struct
+from functools import partial
 
 from smeg import messages as m
-from smeg.acl.log_table import KEPT_SECONDS, TABLE_PREFIX, Ages, interpret, log_sets, log_table_for, log_table_name
+from smeg.acl.log_table import TABLE_PREFIX, ages_by_set, interpret, log_sets, log_table_for, log_table_name
 from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, removal_script
-from smeg.edges.netlink.nftables_objects import table_names
+from smeg.edges.netlink.nftables_objects import set_expiries, table_names
 from smeg.edges.system.commands import run
 from smeg.model.host_setup.connection_log import ConnectionLog, NotRecorded
 from smeg.model.host_setup.kernel_routing import Address
@@ -100,14 +99,13 @@ class ConnectionLogs:
         if cached is not None and began >= oldest:
             return cached
         began = time.monotonic()
-        listed = run(["nft", "--json", "--numeric", "list", "table", "inet", log_table_name(mesh)], "", TIMEOUT_SECONDS)
-        # The sets are read one after another, and their times are rounded to seconds.
-        tolerance = time.monotonic() - began + 1
         try:
-            log = interpret(_ages_by_set(listed.output), tolerance)
-        except (KeyError, ValueError, msgspec.DecodeError) as error:
-            self._log_error(listed.error or f"unexpected output of nft: {error}")
+            sets = ages_by_set(partial(set_expiries, log_table_name(mesh)))
+        except (OSError, ValueError, struct.error) as error:
+            self._log_error(f"cannot read the connection log: {error}")
             return ConnectionLog(not_recorded="failed")
+        # The sets are read one after another, and their times are rounded to seconds.
+        log = interpret(sets, tolerance=time.monotonic() - began + 1)
         self._listings[mesh] = began, log
         return log
 
@@ -120,35 +118,3 @@ def _remove_all_except(needed: Collection[str]) -> str:
         return f"cannot list the nftables tables: {error}"
     script = "".join(removal_script("inet", name) for name in unused)
     return run(["nft", "-f", "-"], script, TIMEOUT_SECONDS).error if unused else ""
-
-
-# The parts of libnftables-json(5) that are read.
-class _Concatenation(Struct):
-    concat: tuple[str | int, ...]
-
-
-class _Element(Struct):
-    val: _Concatenation | str | int
-    expires: int = 0
-
-    @property
-    def key(self) -> tuple[str | int, ...]:
-        return self.val.concat if isinstance(self.val, _Concatenation) else (self.val,)
-
-
-class _Set(Struct):
-    name: str
-    elem: list[dict[str, _Element]] = []
-
-
-class _Object(Struct):
-    set: _Set | None = None
-
-
-def _ages_by_set(listing: str) -> dict[str, Ages]:
-    objects = msgspec.json.decode(listing, type=dict[str, list[_Object]])["nftables"]
-    ages: dict[str, Ages] = {}
-    for found in filter(None, (each.set for each in objects)):
-        elements = (each["elem"] for each in found.elem)
-        ages[found.name] = {each.key: max(0, KEPT_SECONDS - each.expires) for each in elements}
-    return ages

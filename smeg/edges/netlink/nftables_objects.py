@@ -19,6 +19,7 @@ _NFTA_SET_ELEM_LIST_TABLE = 1
 _NFTA_SET_ELEM_LIST_SET = 2
 _NFTA_SET_ELEM_LIST_ELEMENTS = 3
 _NFTA_SET_ELEM_KEY = _NFTA_DATA_VALUE = 1
+_NFTA_SET_ELEM_EXPIRATION = 5
 _NFTA_SET_ELEM_EXPR = 7
 _NFTA_EXPR_DATA = 2
 _NFTA_COUNTER_PACKETS = 2
@@ -68,9 +69,27 @@ def set_counters(name: str) -> dict[IPv4Address | IPv6Address, int]:
     return counters
 
 
+def set_expiries(table: str, name: str) -> dict[bytes, int]:
+    """The whole seconds until each element of a set in an `inet` table expires, by its key in the kernel's format.
+    Raises `OSError`, also if the set is missing."""
+    expiries = {}
+    for element in _elements_in(_strict_request(_NFT_MSG_GETSETELEM, DUMP, "inet", _set_names(table, name))):
+        values = dict(attributes(element))
+        _, key = next(attributes(values[_NFTA_SET_ELEM_KEY]))
+        expiries[bytes(key)] = int.from_bytes(values.get(_NFTA_SET_ELEM_EXPIRATION, b"")) // 1000
+    return expiries
+
+
 def _set_elements(name: str) -> Iterator[memoryview]:
-    names = text_attribute(_NFTA_SET_ELEM_LIST_TABLE, TABLE) + text_attribute(_NFTA_SET_ELEM_LIST_SET, name)
-    for message in _request(_NFT_MSG_GETSETELEM, DUMP, "inet", names):
+    return _elements_in(_request(_NFT_MSG_GETSETELEM, DUMP, "inet", _set_names(TABLE, name)))
+
+
+def _set_names(table: str, name: str) -> bytes:
+    return text_attribute(_NFTA_SET_ELEM_LIST_TABLE, table) + text_attribute(_NFTA_SET_ELEM_LIST_SET, name)
+
+
+def _elements_in(messages: list[memoryview]) -> Iterator[memoryview]:
+    for message in messages:
         yield from (element for _, element in attributes(_nested(message, _NFTA_SET_ELEM_LIST_ELEMENTS)))
 
 
@@ -90,14 +109,19 @@ def _object_exists(request: int, family: str, names: bytes) -> bool:
 
 
 def _request(request: int, flags: int, family: str, names: bytes = b"") -> list[memoryview]:
-    """The attributes of each object that the kernel has found."""
-    header = bytes([_FAMILIES[family], 0, 0, 0])  # `struct nfgenmsg`.
+    """Like `_strict_request`, but empty if the object is missing."""
     try:
-        with closing(Netlink(NETLINK_NETFILTER)) as kernel:
-            messages = kernel.request(request, flags, header + names)
+        return _strict_request(request, flags, family, names)
     except OSError as error:
         # The last two come from a kernel without nftables.
         if error.errno in (errno.ENOENT, errno.EPROTONOSUPPORT, errno.EINVAL):
             return []
         raise
+
+
+def _strict_request(request: int, flags: int, family: str, names: bytes) -> list[memoryview]:
+    """The attributes of each object that the kernel has found."""
+    header = bytes([_FAMILIES[family], 0, 0, 0])  # `struct nfgenmsg`.
+    with closing(Netlink(NETLINK_NETFILTER)) as kernel:
+        messages = kernel.request(request, flags, header + names)
     return [memoryview(each)[HEADER_BYTES + len(header) :] for each in messages]
