@@ -28,6 +28,13 @@ class _Judged(Struct, frozen=True):
     """Those of the row's services that the rules allow. A row without a port stands for all services."""
 
 
+class _Source(Struct, frozen=True):
+    address: Network
+    side: Side
+    is_own_device: bool
+    """Whether it is a device of the member that has logged the row."""
+
+
 class _Pair(Struct, frozen=True):
     """The names of a row's two ends."""
 
@@ -49,7 +56,8 @@ class LogJudge:
         own = access.member_indexes.get(node)
         self._mesh_networks = access.entities[own].mesh_networks if own is not None else ()
         self._pairs: dict[tuple[str, str, bool], _Pair | None] = {}
-        """By source, destination, and whether the connection has failed."""
+        """By source, destination, and whether the member has refused its own device."""
+        self._sources: dict[str, _Source | None] = {}
 
     def named(self, rows: Iterable[LoggedRow]) -> list[ConnectionRow]:
         return [judged.row for judged in map(self._judge, rows) if judged is not None]
@@ -71,11 +79,7 @@ class LogJudge:
         services = _services(row)
         if not services:
             return None
-        # A log has many ports for each pair of addresses, and resolving these is most of the work.
-        key = row["source"], row["destination"], row["outcome"] == "failed"
-        if key not in self._pairs:
-            self._pairs[key] = self._pair(row)
-        pair = self._pairs[key]
+        pair = self._pair_of(row)
         if pair is None:
             return None
 
@@ -91,12 +95,30 @@ class LogJudge:
             named["result"] = "blocked" if allowed else "denied"
         return _Judged(named, allowed)
 
-    def _pair(self, row: LoggedRow) -> _Pair | None:
-        address = _host(row["source"])
+    def _pair_of(self, row: LoggedRow) -> _Pair | None:
+        """A log has many ports for each pair of addresses, and resolving these is most of the work."""
+        if row["source"] not in self._sources:
+            self._sources[row["source"]] = self._read_source(row["source"])
+        source = self._sources[row["source"]]
+        if source is None:
+            return None
+
+        # Of a connection that the peer lets through, only the destination knows the outcome.
+        is_refused_by_peer = source.is_own_device and row["outcome"] == "failed"
+        key = row["source"], row["destination"], is_refused_by_peer
+        if key not in self._pairs:
+            destination = self._destination(source.side, row["destination"], is_refused_by_peer)
+            self._pairs[key] = self._pair(source.address, source.side, destination)
+        return self._pairs[key]
+
+    def _read_source(self, text: str) -> _Source | None:
+        address = _host(text)
         if address is None:
             return None
-        source = self._source(address)
-        destination = self._destination(source, row)
+        side = self._source(address)
+        return _Source(address, side, side.entity.kind is Kind.DEVICE and side.entity.is_protected_by(self._node))
+
+    def _pair(self, address: Network, source: Side, destination: Side | None) -> _Pair | None:
         if destination is None:
             return None
 
@@ -115,24 +137,22 @@ class LogJudge:
 
     def _source(self, address: Network) -> Side:
         """Its owner. An address that no known machine has had stands for itself."""
-        nobody = Side(Entity(Kind.OUTSIDE, str(address), str(address), (address,)), None, address)
         owners = (each for each in self._evaluator.sides_at(address, is_source=True) if each.index is not None)
-        return next(owners, None) or self._gone_host(address) or nobody
+        if known := next(owners, None) or self._gone_host(address):
+            return known
+        return Side(Entity(Kind.OUTSIDE, str(address), str(address), (address,)), None, address)
 
     def _gone_host(self, address: Network) -> Side | None:
         """The mark tells it from a machine that has its name now."""
         host = self._last_holders.get(address)
         return None if host is None else Side(replace(host, name=f"{host.name} (gone)"), None, address)
 
-    def _destination(self, source: Side, row: LoggedRow) -> Side | None:
-        if not row["destination"]:
+    def _destination(self, source: Side, text: str, is_refused_by_peer: bool) -> Side | None:
+        if not text:
             return self._internet
-        address = _host(row["destination"])
+        address = _host(text)
         if address is None:
             return None
-        is_own_device = source.entity.kind is Kind.DEVICE and source.entity.is_protected_by(self._node)
-        # Of a connection that the peer lets through, only the destination knows the outcome.
-        is_refused_by_peer = is_own_device and row["outcome"] == "failed"
         sides = self._evaluator.sides_at(address, is_source=False)
         if not sides and (gone := self._gone_host(address)):
             sides = [gone]
