@@ -21,6 +21,8 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, SmegError
 from smeg.model.host_setup.connection_log import Attempt, ConnectionLog
+from tests.budgets.calls import calls_by_module
+from tests.budgets.judging import check as check_budgets
 from tests.mesh.worlds import UntracedWorld
 
 RULES = "allow: [{from: host1}, {from: host3, to: host2, ports: [%s]}]"
@@ -191,3 +193,12 @@ def test_a_source_with_host_bits_is_refused_for_that_reason(desk: Desk, source: 
     with pytest.raises(SmegError, match="has host bits") as refusal:
         desk.rows(source=source)
     assert meant in refusal.value.problem.hint
+
+
+def test_the_calls_for_a_log_in_which_each_source_has_passed_and_failed(desk: Desk) -> None:
+    own = desk.addresses["host2"][1]
+    ends = ((80, "passed"), (81, "failed"))
+    attempts = (Attempt(f"192.0.2.{host}", own, "tcp", *end, 5) for host in range(100) for end in ends)
+    desk.logs["host2"] = ConnectionLog(tuple(attempts))
+    assert len(desk.rows()) == 200
+    check_budgets({"calls-for-200-logged-connections": calls_by_module(desk.rows)}, headroom=0.05)
