@@ -154,7 +154,7 @@ def _list_dormant_meshes(context: CommandContext, arguments: NoArguments) -> lis
 def _list_losses(context: CommandContext, arguments: LossesRequest) -> list[Outbox]:
     is_about_leaving = not arguments.get("node")
     if is_about_leaving and context.dormant.find(arguments["mesh"]) is not None:
-        return [m.Reply(context.request.request_id, Losses(losses=[]))]
+        return [m.Reply(context.request.request_id, Losses(losses=[], stale=[]))]
     return context.to_mesh()
 
 

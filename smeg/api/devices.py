@@ -13,7 +13,7 @@ from smeg.api.guests import IgnoredAnswers
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field, svg
 from smeg.client.device_peers import choose_peer
-from smeg.client.device_removal import locate_device, suspend_device
+from smeg.client.device_removal import locate_device, suspend_device, switch_request
 from smeg.client.device_warnings import default_endpoint_warning
 from smeg.client.devices import NewDeviceFields, NewFiles, new_device, prepare_move
 from smeg.client.exported_devices import new_exported_device
@@ -29,6 +29,7 @@ from smeg.commands.devices import (
     ExpiringDeviceArguments,
     PreparedMove,
     SwitchedDevice,
+    WithExpectedKey,
 )
 from smeg.commands.invitations import WithReach
 from smeg.commands.routes import PLAN
@@ -94,6 +95,8 @@ class RenewFilesRequest(CreateFilesRequest):
     """Remove the spare peer. An empty `spare` does the same."""
     new_peer: NotRequired[Annotated[str, Constraints("name or id", example="web")] | None]
     """Only on an admin: move the device to this peer, even if its own is gone."""
+    replaces: NotRequired[Annotated[str, Constraints(high=64)]]
+    """Renew the device only if it has this public WireGuard key."""
 
 
 @operation(router, Http("POST /meshes/{mesh}/devices/{name}/files", status=201, query=("qr",)))
@@ -108,24 +111,26 @@ def device_renew(daemon: Daemon, arguments: RenewFilesRequest) -> FilesWithQr:
     if new_peer := arguments.pop("new_peer", None):
         name = ".".join(filter(None, (arguments["name"], arguments.get("peer"))))
         move = prepare_move(daemon.ask, arguments["mesh"], name, new_peer)
-    return _create_files(daemon, arguments, renew=True, move=move)
+    replaces = arguments.pop("replaces", None)
+    return _create_files(daemon, arguments, renew=True, move=move, replaces=replaces)
 
 
-class DeviceAtPeer(DeviceArguments, AtPeer):
+class DeviceAtPeer(DeviceArguments, AtPeer, WithExpectedKey):
     """A device of this node or, on an admin, of any peer. An admin needs `peer` if several have such a device."""
 
 
-@operation(router, Http("PUT /meshes/{mesh}/devices/{name}/disabled", query=("peer",)))
+@operation(router, Http("PUT /meshes/{mesh}/devices/{name}/disabled", query=("peer", "wireguard")))
 def disable_device(daemon: Daemon, arguments: DeviceAtPeer) -> SwitchedDevice:
     """Suspend a device. It keeps its name and its addresses."""
-    return suspend_device(daemon.ask, arguments["mesh"], arguments["name"], arguments.get("peer"))
+    key = arguments.get("wireguard")
+    return suspend_device(daemon.ask, arguments["mesh"], arguments["name"], arguments.get("peer"), key)
 
 
 @operation(router, Http("DELETE /meshes/{mesh}/devices/{name}/disabled"))
 def enable_device(daemon: Daemon, arguments: DeviceAtPeer) -> SwitchedDevice:
     """Let a disabled device connect again, with the file that it has."""
     peer, name = locate_device(daemon.ask, arguments["mesh"], arguments["name"], arguments.get("peer"))
-    return peer.ask(ENABLE_DEVICE({"mesh": arguments["mesh"], "name": name}))
+    return peer.ask(ENABLE_DEVICE(switch_request(arguments["mesh"], name, arguments.get("wireguard"))))
 
 
 class DefaultEndpointRequest(InMesh, AtPeer):
@@ -156,13 +161,16 @@ def _create_files(
     renew: bool,
     reach: list[str] | None = None,
     move: PreparedMove | None = None,
+    replaces: str | None = None,
 ) -> FilesWithQr:
     options = CreateFilesRequest(**arguments)
     wants_qr = options.pop("qr", False)
     public_key = options.pop("public_key", None)
     lasts = options.pop("lasts", None)
     options.pop("android", False)
-    with new_device(daemon.ask, options, public_key, renew, lasts=lasts, reach=reach, move=move) as files:
+    with new_device(
+        daemon.ask, options, public_key, renew, lasts=lasts, reach=reach, move=move, replaces=replaces
+    ) as files:
         codes: QrFields = {}
         if wants_qr and files["has_private_key"]:
             codes["qr"] = svg(files["configuration"])

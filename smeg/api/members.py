@@ -119,10 +119,13 @@ class EvictOwnerRequest(InMesh):
     owner: Annotated[str, Constraints("name or id", example="ada")]
     reason: NotRequired[Annotated[str, Constraints(high=200, example="left")]]
     """The reason for the evictions, which every member can read."""
+    shown: NotRequired[list[str]]
+    """From the list of owners: the ids of her machines and tokens, the keys of her admin roles, and her reach. If she
+    has anything else, the request is refused."""
 
 
 @operation(router, Http("POST /meshes/{mesh}/owners/{owner}/evictions", status=201))
 def evict_owner(daemon: Daemon, arguments: EvictOwnerRequest) -> EvictedOwner:
     """Cancel one person's tokens, and evict her members and devices. Needs an admin key on this node."""
     access = access_to_end(daemon.ask, arguments["mesh"], arguments["owner"])
-    return end_access(daemon.ask, arguments["mesh"], access, arguments.get("reason", ""))
+    return end_access(daemon.ask, arguments["mesh"], access, arguments.get("reason", ""), arguments.get("shown"))

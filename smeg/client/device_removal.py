@@ -18,6 +18,7 @@ from smeg.commands.devices import (
     PREPARE_DEVICE,
     DeletedDevice,
     FileTemplate,
+    SwitchDeviceRequest,
     SwitchedDevice,
 )
 from smeg.commands.members import EVICT, MEMBERS, DeviceRow, Evicted
@@ -66,11 +67,11 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
     raise LocalError("not-an-admin", f"{name} is a device of {peer}, and this node is not an admin", hint)
 
 
-def suspend_device(ask: Ask, mesh: str, text: str, peer: str | None = None) -> SwitchedDevice:
-    """Disable a device on its peer. Raises `LocalError`."""
+def suspend_device(ask: Ask, mesh: str, text: str, peer: str | None = None, key: str | None = None) -> SwitchedDevice:
+    """Disable a device on its peer; with `key`, only if that is its public WireGuard key. Raises `LocalError`."""
     located, name = locate_device(ask, mesh, text, peer)
     try:
-        return located.ask(DISABLE_DEVICE({"mesh": mesh, "name": name}))
+        return located.ask(DISABLE_DEVICE(switch_request(mesh, name, key)))
     except LocalError as error:
         problem = error.problem
         if problem.code not in ("peer-offline", "peer-unanswered"):
@@ -80,6 +81,11 @@ def suspend_device(ask: Ask, mesh: str, text: str, peer: str | None = None) -> S
         commands = f"`smeg-cli device remove {mesh} {name}` or `smeg-cli grant {mesh} {name} --lasts 1s`"
         hint = f"try again when its peer is back; to end the access now, evict the device or let it expire: {commands}"
         raise LocalError(problem.code, message, hint) from error
+
+
+def switch_request(mesh: str, name: str, key: str | None) -> SwitchDeviceRequest:
+    request = SwitchDeviceRequest(mesh=mesh, name=name)
+    return request if key is None else {**request, "wireguard": key}
 
 
 def locate_device(ask: Ask, mesh: str, text: str, peer: str | None = None) -> tuple[DevicePeer, str]:
@@ -154,7 +160,8 @@ def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     """Remove a device of this node. Returns None if it has no such device."""
     with suppress_codes("unknown-static", "static-needs-peer"):
         deleted = ask(DELETE_DEVICE({"mesh": mesh, "name": name}))
-        removed = RemovedDevice(name=deleted["name"], evicted=False, changed=deleted["changed"])
+        warnings = deleted.get("warnings", [])  # A daemon with 2.0.0 sends none.
+        removed = RemovedDevice(name=deleted["name"], evicted=False, warnings=warnings, changed=deleted["changed"])
         return {**removed, **joint_delivery(deleted)}
     return None
 
@@ -185,7 +192,9 @@ def _try_evict_absent(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
 
 
 def _as_removed(evicted: Evicted, name: str, address: str, peer: str) -> RemovedDevice:
-    removed = RemovedDevice(name=name, evicted=True, address=address, peer=peer, changed=evicted["changed"])
+    removed = RemovedDevice(
+        name=name, evicted=True, address=address, peer=peer, warnings=evicted["warnings"], changed=evicted["changed"]
+    )
     return {**removed, **joint_delivery(evicted)}
 
 

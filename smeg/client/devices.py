@@ -59,6 +59,7 @@ from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import MAX_ENDPOINTS, parse_endpoint
 from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
 from smeg.errors import LocalError, Problem, SmegError, suppress_codes
+from smeg.model.devices.expected_key import check_expected_key
 from smeg.model.devices.files import best_endpoint
 from smeg.model.devices.proofs import create_proof, device_key
 from smeg.model.routes.load_balancing import part_of
@@ -120,6 +121,7 @@ def new_device(
     reach: list[str] | None = None,
     later_tags: Collection[str] = (),
     move: PreparedMove | None = None,
+    replaces: str | None = None,
 ) -> Iterator[NewFiles]:
     """Add or `renew` a device, and yield its config files. Without `public_key`, the files hold the only copy of a new
     private key, so a new device is removed again if the `with` block raises.
@@ -130,6 +132,7 @@ def new_device(
     warning says why it cannot.
     `later_tags` are those that the `with` block gives the device, so that the access rules cannot be checked before.
     A renewal with a `move` from `prepare_move` takes the device to another peer.
+    With `replaces`, it is refused unless the device has that public WireGuard key.
     """
     mesh = options["mesh"]
     if options.get("spare") and options.get("failover"):
@@ -154,6 +157,8 @@ def new_device(
         peer = choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
     with peer.parsing():
         plan = _plan(peer, options, renew, move)
+        old_key = move["moved"]["wireguard"] if move and "moved" in move else plan.device.get("wireguard")
+        check_expected_key(options["name"], old_key, replaces)
         tags = device_tags(ask, options, checked, plan.device.get("wireguard"), move["tags"] if move else ())
         routes = guest_routes(ask, mesh, checked, tags)
         plan = replace(plan, is_guest=routes is not None or GUEST in later_tags)

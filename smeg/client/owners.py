@@ -1,6 +1,6 @@
 """Finds and ends all access of one person: her members, devices, tokens, admin roles and reach."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple, TypedDict
 
 from smeg.client.token_list import fetch_tokens
@@ -23,7 +23,10 @@ from smeg.commands.values import Changed, Delivered, ProblemRow, joint_delivery,
 from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.model.settings.owners import GUEST, NAMED, SELF, SIGNED_IN, WHO_IS_WHO, Owner, is_called, name_in, unique_name
 from smeg.util.dns_labels import label_or_text
+from smeg.util.notation import abridged
 from smeg.util.replacing import replace
+
+_CONFIRM_AGAIN = "start the removal again, to see the new list"
 
 
 class RuleLine(TypedDict):
@@ -59,6 +62,15 @@ class OwnerAccess(NamedTuple):
     tokens: list[OwnedToken]
     admin_roles: Sequence[OwnedRole] = ()
     reach: OwnedReach | None = None
+
+    def descriptions(self) -> dict[str, str]:
+        """All that `end_access` would end, by the id of a machine or token, an admin's key, or a destination."""
+        found = {role["key"]: f"the admin role of {role['name']}" for role in self.admin_roles}
+        found |= {each["id"]: each["name"] for each in self.machines}
+        found |= {each["id"]: f"the token {each['id']}" for each in self.tokens}
+        if self.reach:
+            found |= {each: f"the reach {each}" for each in self.reach["reach"]}
+        return found
 
 
 def list_owned(ask: Ask, mesh: str) -> OwnedMachines:
@@ -104,7 +116,8 @@ def _of_owner[R: (OwnedMachine, OwnedToken, OwnedRole, OwnedReach)](rows: Iterab
 def _only_owner(name: str, examples: Mapping[str, str]) -> str:
     """The id of the one person who is called `name`. `examples` has a possession of each. Raises `LocalError`."""
     if not examples:
-        raise LocalError("unknown-owner", f"no machine or token belongs to {name[:60]!r}", "see `smeg-cli owners`")
+        message = f"no machine or token belongs to {name.removeprefix(NAMED)[:60]!r}"
+        raise LocalError("unknown-owner", message, "see `smeg-cli owners`")
     if len(examples) > 1:
         hint = "give " + " or ".join(
             f"{unique_name(id_)} (the owner of {example})" for id_, example in examples.items()
@@ -140,8 +153,21 @@ def remaining_rules(lines: Iterable[NamingLine]) -> Iterator[Problem]:
         yield Problem("rule-remains", message, f"{each['advice']}, with `smeg-cli rules edit`")
 
 
-def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> EvictedOwner:
-    """End a person's reach, cancel her tokens, and then evict her machines, also one that has joined meanwhile."""
+def _not_shown(descriptions: Mapping[str, str], shown: Collection[str]) -> list[str]:
+    return sorted(text for id_, text in descriptions.items() if id_ not in shown)
+
+
+def end_access(
+    ask: Ask, mesh: str, access: OwnerAccess, reason: str, shown: Collection[str] | None = None
+) -> EvictedOwner:
+    """End a person's reach, cancel her tokens, and then evict her machines, also one that has joined meanwhile.
+
+    `shown` has the keys of the `descriptions` that the user has confirmed. Then nothing else is ended: this raises
+    `LocalError` if `access` has more, and a machine that joins meanwhile is a failure."""
+    if shown is not None and (added := _not_shown(access.descriptions(), shown)):
+        message = f"nothing was changed, because this person now also has {abridged(added)}"
+        raise LocalError("owner-changed", message, _CONFIRM_AGAIN)
+
     failures = []
     replies: list[Delivered] = []
     ended_reach = []
@@ -176,6 +202,11 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
             failures.append(failure_row(f"the token {token['id']}", error))
 
     listed = ask(OWNED_MACHINES({"mesh": mesh, "owner": access.id, "departed": True}))["machines"]
+    if shown is not None:
+        for name in _not_shown({each["id"]: each["name"] for each in listed}, shown):
+            message = f"{name} stays, because it was not in the confirmed list"
+            failures.append(problem_row(Problem("owner-changed", message, _CONFIRM_AGAIN)))
+        listed = [each for each in listed if each["id"] in shown]
     machines = {each["id"]: each for each in (*access.machines, *listed)}
     result = evict_machines(ask, mesh, list(machines.values()), reason)
 

@@ -281,13 +281,19 @@ PREPARE_MOVE = Command(
 )  # fmt: skip
 
 
-class DeleteDeviceRequest(DeviceArguments, _MayBeFromAdmin):
+class WithExpectedKey(TypedDict):
     wireguard: NotRequired[str]
-    """Remove the device only if it has this public WireGuard key."""
+    """Change the device only if it has this public WireGuard key. Its name may have passed to another device."""
+
+
+class DeleteDeviceRequest(DeviceArguments, WithExpectedKey, _MayBeFromAdmin):
+    """The peer records which admin has removed the device."""
 
 
 class DeletedDevice(_ChangedDevice):
     name: str
+    warnings: list[ProblemRow]
+    """The access rules and reaches that refer to the device."""
 
 
 DELETE_DEVICE = Command(
@@ -304,7 +310,7 @@ class SwitchedDevice(_ChangedDevice):  # A device that was disabled or enabled.
     """The name of the device's spare peer, which applies the change as soon as it hears of it."""
 
 
-class SwitchDeviceRequest(DeviceArguments, _MayBeFromAdmin):
+class SwitchDeviceRequest(DeviceArguments, WithExpectedKey, _MayBeFromAdmin):
     """The peer records which admin has disabled or enabled the device."""
 
 

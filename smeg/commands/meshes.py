@@ -189,7 +189,7 @@ ACCEPT_LOSS = Command(
 
 class LossesRequest(InMesh):  # Asks what the mesh would lose if a member were removed.
     node: NotRequired[NodeRef | None]
-    """The member that would be evicted. Without it, the answer is about this node leaving the mesh."""
+    """The member or device that would be removed. Without it, the answer is about this node leaving the mesh."""
     with_guests: NotRequired[bool]
     """Whether the members that `node` has admitted would be evicted too."""
     undo: NotRequired[Annotated[int, Constraints("duration", low=1, high=ADMIN_CERTIFICATE_LIFETIME)] | None]
@@ -202,8 +202,8 @@ DEVICES_LOST = "devices-lost"
 
 class Losses(TypedDict):
     losses: list[ProblemRow]
-    stale: NotRequired[list[ProblemRow]]
-    """The `warnings` that the eviction would have, if any: subnets, rules, DNS records and services that it breaks."""
+    stale: list[ProblemRow]
+    """The `warnings` that the eviction would have: subnets, rules, DNS records and services that it breaks."""
     has_keys: NotRequired[bool]
     """Without `node`: true if this node has an admin key or the root key."""
 

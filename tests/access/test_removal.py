@@ -234,7 +234,7 @@ def test_evictions_name_the_rules_and_the_devices_that_they_affect():
     for name in ("phone", "tablet"):
         peer.add_device(name)
     admin.do("rules-apply", text="allow: [{from: phone}]")
-    assert admin.does("evict", "phone")["warnings"][0]["message"].endswith("refer to phone")
+    assert admin.does("evict", "phone")["warnings"][0]["message"].startswith("the access rules refer to phone,")
     assert admin.does("evict", "host2")["warnings"][-1]["message"].endswith("access: tablet")
 
 

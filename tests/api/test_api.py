@@ -162,7 +162,7 @@ def test_losses_warn_of_the_last_admin(api: Service) -> None:
     losses = api.get(f"{MESH}/losses")["losses"]
     assert [loss["code"] for loss in losses] == ["last-admin", "root-key-here"]
     assert all(loss["message"] and loss["hint"] for loss in losses)
-    assert api.get(f"{MESH}/losses?node=d1") == {"losses": []}
+    assert api.get(f"{MESH}/losses?node=d1") == {"losses": [], "stale": []}
 
 
 def test_a_phone_is_added_with_a_qr_code_and_removed(api: Service, daemons: list[Daemon]) -> None:
@@ -173,7 +173,7 @@ def test_a_phone_is_added_with_a_qr_code_and_removed(api: Service, daemons: list
     wait_for("it is listed", lambda: api.get(f"{MESH}/members")["statics"], 10)
     assert [row["name"] for row in api.get(f"{MESH}/members")["statics"]] == ["phone"]
     assert api.ask("POST", f"{MESH}/devices", {"name": "phone"})[1]["error"]["code"] == "name-taken"
-    assert api.ask("DELETE", f"{MESH}/devices/phone") == (200, {"name": "phone", "changed": True})
+    assert api.ask("DELETE", f"{MESH}/devices/phone") == (200, {"name": "phone", "warnings": [], "changed": True})
     assert api.refuses("DELETE", f"{MESH}/devices/phone") == (404, "unknown-static")
     assert "PrivateKey" not in (daemons[0].folder / "api.log").read_text() + daemons[0].log()
 

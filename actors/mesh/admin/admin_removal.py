@@ -22,11 +22,11 @@ from smeg.documents import keyed_hashes
 from smeg.documents.admin_documents import MAX_RETAINED, seal_admin_removal
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey, Secret
-from smeg.documents.records import Member
 from smeg.documents.removes import Undoing
 from smeg.documents.signing import document_hash
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
 from smeg.model.membership.delivery import Delivery
+from smeg.util.notation import duration_in_words, first_few
 
 
 @handles(commands.ADMIN_REMOVE)
@@ -35,11 +35,11 @@ def remove_admin(context: MeshContext, arguments: commands.RemoveAdminRequest) -
     directory = context.directory
     text = arguments["node"]
     admin = _find_admin(directory, text)
+    row = admin_row(directory, admin)
     if all(other.key == admin.key for other in directory.admins):
         hint = "make another member an admin first: `smeg-cli admin add`"
-        raise LocalError("last-admin", f"{text} is the only admin", hint)
+        raise LocalError("last-admin", f"{row['name'] or text} is the only admin", hint)
 
-    row = admin_row(directory, admin)
     guard = UndoGuard(context, _forecast(context, admin)) if arguments.get("undo") else None
     removal = _sign_removal(context, admin) if guard is None else _sign_undo(context, guard)
 
@@ -64,9 +64,28 @@ def remove_admin(context: MeshContext, arguments: commands.RemoveAdminRequest) -
     return Change(documents=removal.documents, response=response, delivery=delivery)
 
 
-def removed_by_undo(context: MeshContext, admin: str) -> list[Member]:
-    """The members that `remove_admin` would remove. Raises `LocalError`."""
-    return _forecast(context, _find_admin(context.directory, admin)).removed_members()
+def preview_undo(context: MeshContext, text: str, seconds: int) -> list[Problem]:
+    """What `remove_admin` would do with `undo`. This signs nothing. Raises `LocalError`."""
+    admin = _find_admin(context.directory, text)
+    guard = UndoGuard(context, _forecast(context, admin))
+    _check_stays_member(context, guard.forecast)
+
+    name = admin_row(context.directory, admin)["name"] or text
+    message = (
+        f"this undoes what {name} has signed in the last {duration_in_words(seconds)}, "
+        "such as invitations, evictions, tags, access rules and DNS records"
+    )
+    problems = [Problem("changes-undone", message, "`smeg-cli history` lists these changes")]
+    if names := first_few(row["name"] for row in guard.kept_out):
+        message = f"the access of these machines expires, because its changes to them cannot be undone: {names}"
+        problems.append(Problem("kept-out", message, "check each before you extend its access"))
+    return problems + guard.warnings
+
+
+def _check_stays_member(context: MeshContext, forecast: Forecast) -> None:
+    if not forecast.has_access(context.directory.own):
+        hint = "give a shorter time with --undo, and remove the other nodes with `smeg-cli evict`"
+        raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
 
 
 def _forecast(context: MeshContext, admin: AdminCertificate) -> Forecast:
@@ -110,11 +129,12 @@ def _find_admin(directory: MemberDirectory, text: str) -> AdminCertificate:
     newest_first = directory.admins[::-1]
     key = find_node(directory, text)
     matches = [admin for admin in newest_first if admin.key == key]
-    if not matches:
-        matches = directory.admin_roles(as_known_node(directory, text, key))[::-1]
-    if not matches:
-        raise LocalError("not-an-admin", f"{text} is not an admin", "`smeg-cli admin list` shows who is")
-    return matches[0]
+    if matches:
+        return matches[0]
+    member = as_known_node(directory, text, key)
+    if roles := directory.admin_roles(member):
+        return roles[-1]
+    raise LocalError("not-an-admin", f"{member.record.name} is not an admin", "`smeg-cli admin list` shows who is")
 
 
 def _signer(authority: Authority) -> tuple[AdminCertificate, Secret]:
@@ -141,9 +161,7 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, earlier: tuple[
 
 def _sign_undo(context: MeshContext, guard: UndoGuard) -> SignedRemoval:
     forecast = guard.forecast
-    if not forecast.has_access(context.directory.own):
-        hint = "give a shorter time with --undo, and remove the other nodes with `smeg-cli evict`"
-        raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
+    _check_stays_member(context, forecast)
 
     cancelled = issued_under(forecast.certificates, [*_valid_tokens(context), *guard.reopened_tokens])
     if forecast.then is None:
@@ -151,7 +169,7 @@ def _sign_undo(context: MeshContext, guard: UndoGuard) -> SignedRemoval:
     else:
         signer, secret = _signer(context.authority)
         revocations = tuple(forecast.sign_token_revocations(signer.document, secret))
-    safeguards = (*guard.documents, *revocations)
+    safeguards = (*guard.sign(), *revocations)
     removal = _seal(context, forecast.admin, forecast.in_use, safeguards, cancelled, forecast.undoing)
     return removal._replace(documents=tuple(dict.fromkeys((*removal.documents, *forecast.restored_documents()))))
 

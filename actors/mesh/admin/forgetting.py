@@ -42,7 +42,7 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
     targets = [member for member in pruned if member.key not in admins]
     if name is not None and pruned and not targets:
         hint = f"first run `smeg-cli admin remove {directory.mesh_name} {name}`"
-        raise LocalError("forget-admin", f"{name} is an admin of {directory.mesh_name}", hint)
+        raise LocalError("forget-admin", f"{pruned[0].record.name} is an admin of {directory.mesh_name}", hint)
 
     documents: tuple[bytes, ...] = ()
     if targets and not arguments.get("dry_run"):

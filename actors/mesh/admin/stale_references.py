@@ -1,6 +1,7 @@
 """Warns about the subnets, access rules, reaches, tags, DNS records and services of members which an admin removes.
 
 These references are bound to keys, not names, so they do not carry over to a rebuilt machine with the same name.
+Previews show the warnings too, so each message has to be true before and after the removal.
 """
 
 import shlex
@@ -8,14 +9,14 @@ from collections.abc import Iterator, Sequence
 
 from actors.mesh.admin.name_handovers import name_handovers
 from actors.mesh.directory import MemberDirectory
-from smeg.acl.bindings import Binding, Use, bindings, command_to_rebind, holder_id
+from actors.mesh.stale_bindings import stale_reach, stale_rules, waiting_rules
+from smeg.acl.bindings import Use, bindings, command_to_rebind, holder_id
 from smeg.commands.values import ProblemRow, problem_row
-from smeg.documents.addresses import node_id, overlay_address
+from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import unmapped
-from smeg.model.devices.device_list import Device
 from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.membership.annex_table import authors
 from smeg.model.mesh_facts import MeshFacts
@@ -24,7 +25,7 @@ from smeg.model.routes.advertisement_labels import is_for_routes, originated_net
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.model.settings.dns_records import DnsRecord, full_name
-from smeg.model.settings.owners import NAMED, name_in, without_owner
+from smeg.model.settings.owners import without_owner
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.util.domains import DEFAULT_ZONE
 from smeg.util.prefixes import not_within
@@ -39,49 +40,9 @@ def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Membe
     references = _StaleReferences(directory, removed)
     found = [*references.subnets(), *references.rules(), *references.reaches(), *references.tags()]
     found += [*references.dns_records(), *references.services()]
-    found += _waiting_rules(directory, {node_id(member.key) for member in removed})
+    found += waiting_rules(directory, {node_id(member.key) for member in removed})
     found += name_handovers(directory, dict.fromkeys(member.key for member in removed))
     return list(map(problem_row, found[:MAX_WARNINGS]))
-
-
-def stale_device_warnings(directory: MemberDirectory, device: Device) -> list[ProblemRow]:
-    mesh = directory.mesh_name
-    found = []
-    for each in bindings(directory.facts.settings):
-        if each.holder != wireguard_text(device.wireguard):
-            continue
-        if each.use is Use.REACH:
-            found.append(_stale_reach(mesh, each, device.name))
-        else:
-            hint = f"remove it with `smeg-cli rules edit {mesh}`"
-            found.append(Problem("stale-rules", f"the access rules still refer to {each.name}", hint))
-    found += _waiting_rules(directory, {str(overlay_address(directory.facts.mesh, device.wireguard))})
-    return list(map(problem_row, found))
-
-
-def _waiting_rules(directory: MemberDirectory, leaving: set[str]) -> Iterator[Problem]:
-    """Warn of the people in the rules who lose their last machine. `leaving` has the ids of inventory entries."""
-    settings = directory.facts.settings
-    named = {each.holder for each in bindings(settings) if each.use is Use.RULES and each.holder.startswith(NAMED)}
-    named -= settings.ended_owners
-    if not named:
-        return
-    inventory = directory.inventory
-    losing = {id_ for each in inventory.machines if each.id in leaving for id_ in named & inventory.tags_of(each)}
-    for each in inventory.machines if losing else ():
-        if each.id not in leaving:
-            losing -= inventory.tags_of(each)
-    for name in sorted(map(name_in, losing)):
-        message = f"the rules for user:{name} stay, and apply to the next machine with `--owner {name}`"
-        hint = f"if this person has left, run `smeg-cli evict-owner {directory.mesh_name} {name}`"
-        yield Problem("stale-rules", message, hint)
-
-
-def _stale_reach(mesh: str, binding: Binding, name: str) -> Problem:
-    person = name_in(binding.subject)
-    message = f"the reach of {person} has the old {name}, and does not apply to a replacement"
-    revoke = f"`smeg-cli revoke {mesh} --owner {person} --reach {binding.name}`"
-    return Problem("stale-reach", message, f"remove it with {revoke}; `smeg-cli grant` adds a replacement")
 
 
 def _subnet_offers(facts: MeshFacts) -> Iterator[tuple[NodeKey, Network]]:
@@ -114,6 +75,9 @@ class _StaleReferences:
     def _subjects(self, use: Use) -> list[str]:
         return list(dict.fromkeys(each.subject for each in self._bound if each.use is use))
 
+    def _unambiguous(self, name: str) -> str:
+        return f"the old {name}" if name in self._staying else name
+
     def subnets(self) -> Iterator[Problem]:
         """Warn of the subnets that lose their last router, because their packets then leave unencrypted."""
         facts = self._directory.facts
@@ -137,12 +101,11 @@ class _StaleReferences:
             hint = f"remove {missing} from the rules with {edit}; or, once a replacement has joined, run {command} here"
         else:
             hint = f"to bind the rules to the new {', '.join(stale)}, run {command} here"
-        message = f"the access rules refer to the old {', '.join(stale)}, and do not apply to a replacement"
-        yield Problem("stale-rules", message, hint)
+        yield stale_rules(", ".join(map(self._unambiguous, stale)), hint)
 
     def reaches(self) -> Iterator[Problem]:
         bound = (each for each in self._bound if each.use is Use.REACH)
-        return (_stale_reach(self._mesh, each, self._leaving[each.holder]) for each in bound)
+        return (stale_reach(self._mesh, each, self._unambiguous(self._leaving[each.holder])) for each in bound)
 
     def tags(self) -> Iterator[Problem]:
         for old in self._removed.values():
@@ -169,7 +132,8 @@ class _StaleReferences:
             else:
                 remove = shlex.join(("smeg-cli", "name", "remove", self._mesh, name))
                 hint = f"remove it with `{remove}`; or, once a replacement has joined, run {command} here"
-            yield Problem("stale-name", f"the {kind} {name} still points to the old {old[0]}", hint)
+            message = f"the {kind} {name} points to {self._unambiguous(old[0])}, and does not pass to a replacement"
+            yield Problem("stale-name", message, hint)
 
     def services(self) -> Iterator[Problem]:
         for service in map(self._settings.service_addresses.__getitem__, self._subjects(Use.SERVICE)):
@@ -187,7 +151,9 @@ class _StaleReferences:
                 remove = shlex.join(("smeg-cli", "name", "remove", self._mesh, service.name))
                 hint = f"remove it with `{remove}`; or, once a replacement has joined, run {command} here"
             role = "its only provider" if len(known) == 1 else "a provider"
-            yield Problem("stale-name", f"the service {service.name} still has the old {old[0]} as {role}", hint)
+            provider = self._unambiguous(old[0])
+            message = f"the service {service.name} has {provider} as {role}, and does not pass to a replacement"
+            yield Problem("stale-name", message, hint)
 
     def _command_to_redefine(self, service: ServiceAddress, providers: Sequence[NodeKey]) -> str:
         words = ["smeg-cli", "name", "add", self._mesh, service.name]

@@ -33,11 +33,12 @@ from smeg.util.replacing import replace
 
 
 class UndoGuard:
-    """Compares the inventory with that of the `forecast`. The results are in the public attributes."""
+    """Compares the inventory with that of the `forecast`. The results are in the public attributes.
+
+    Only `sign` has an effect, so a preview can use the rest."""
 
     def __init__(self, context: MeshContext, forecast: Forecast) -> None:
         self.forecast = forecast
-        self.documents: list[bytes] = []
         self.kept_out: list[KeptOut] = []
         self.warnings: list[Problem] = []
         self.reopened_tokens: list[KnownToken] = []
@@ -51,6 +52,8 @@ class UndoGuard:
         self._new = replace(self._after.facts.settings, clock=self._old.clock)
         self._checked: set[str] = set()
         """The settings whose loss has been looked for."""
+        self._values: list[tuple[str, bytes]] = []
+        """The settings to sign, with their values."""
 
         removed = forecast.removed_members()
         self._check_machines()
@@ -62,6 +65,12 @@ class UndoGuard:
         self._check_other_settings()
         self.warnings += forecast.inherited_changes()
         self._report_removed(removed)
+
+    def sign(self) -> list[bytes]:
+        documents: list[bytes] = []
+        for setting, value in self._values:
+            documents += self._sign(setting, value)
+        return documents
 
     def _is_lost(self, setting: str) -> bool:
         """Whether an undone change has replaced one that is neither stored, nor superseded by a valid one."""
@@ -161,7 +170,7 @@ class UndoGuard:
         kept = earlier.difference(doubtful)
         if GUEST in earlier | self._before.tags_of(entry):  # Without this tag, it would be among the non-guests.
             kept |= {GUEST}
-        self._sign(entry.tag_setting, self._tag_value(entry, kept))
+        self._set(entry.tag_setting, self._tag_value(entry, kept))
 
         restriction = self._after.restriction_of(entry) & self._restriction_before(entry)
         if self._is_lost(entry.restriction_setting):
@@ -178,7 +187,7 @@ class UndoGuard:
                 f"the earlier owner, tags or permissions of {entry.label} are lost, and it cannot be given an expiry"
             )
             self.warnings.append(Problem("value-lost", message, f"check them with `smeg-cli show {entry.id}`"))
-        self._sign(entry.restriction_setting, write_restriction(restriction))
+        self._set(entry.restriction_setting, write_restriction(restriction))
 
     def _may_expire(self, entry: Entry) -> bool:
         """Whether it can be given an expiry. This node, remaining admins and devices from `export --static` cannot."""
@@ -252,7 +261,7 @@ class UndoGuard:
             if new:
                 outcome = "older ones apply"
             elif old:
-                self._sign(self._old.rules.name, old)
+                self._set(self._old.rules.name, old)
                 outcome = "that admin's last ones stay"
             else:
                 outcome = "there are none"
@@ -269,7 +278,7 @@ class UndoGuard:
             old = reaches.reach_of(self._old.merged_state(setting))
             new = reaches.reach_of(state)
             if self._is_lost(setting):
-                self._sign(setting, reaches.next_value(state, old & new))
+                self._set(setting, reaches.next_value(state, old & new))
                 kept = ", ".join(reaches.as_texts(old & new)) or "nothing"
                 hint = f"add to it with `smeg-cli grant {self._mesh} --owner {person} --reach DEST`"
                 self.warnings.append(
@@ -290,9 +299,11 @@ class UndoGuard:
                 Problem("value-lost", message, "set them again; `smeg-cli history` shows what is left")
             )
 
-    def _sign(self, setting: str, value: bytes) -> None:
-        signed = self._context.setting_signer.sign_change(self._old.merged_state(setting), lambda _: value)
-        self.documents += signed.documents
+    def _set(self, setting: str, value: bytes) -> None:
+        self._values.append((setting, value))
+
+    def _sign(self, setting: str, value: bytes) -> tuple[bytes, ...]:
+        return self._context.setting_signer.sign_change(self._old.merged_state(setting), lambda _: value).documents
 
     def _warn(self, message: str, command: str) -> None:
         self.warnings.append(Problem("access-restored", message, f"if that is wrong, run `smeg-cli {command}`"))

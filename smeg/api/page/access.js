@@ -223,9 +223,10 @@ export function finish(changed, outcome, problems = []) {
   changed(outcome);
 }
 
-export function evictionWarnings({ warnings = [], ended_tokens: ended = [] }) {
+export function evictionWarnings({ warnings = [], ended_tokens: ended = [], guests = [] }) {
   const cancelled = ended.map((id) => ({ message: `this also cancelled the token ${id}, which still had uses left` }));
-  return [...warnings, ...cancelled];
+  const admitted = guests.filter((one) => !one.stays).map((one) => one.name).join(", ");
+  return [...(admitted ? [{ message: `admitted by it, and removed with it: ${admitted}` }] : []), ...warnings, ...cancelled];
 }
 
 // A sentence for each token that these answers have cancelled. A request that was not sent has a false answer.

@@ -100,14 +100,15 @@ export function moveDevice(client, world, device, changed) {
 async function replaceFile(client, device, body, title) {
   const path = `/meshes/${device.mesh}/devices/${device.label}/files?qr=true`;
   // The answer has the only copy of the key, so it is shown even if it is not delivered.
-  showFile(await client.send("POST", path, { ...body, peer: device.first_peer_id }), title);
+  showFile(await client.send("POST", path, { ...body, peer: device.first_peer_id, replaces: device.wireguard }), title);
 }
 
 export function disableOrEnable(client, device, changed) {
   const [verb, method, effect] = device.disabled
     ? ["Enable", "DELETE", "It connects again with the configuration that it has."]
     : ["Disable", "PUT", "It loses its access until it is enabled, and keeps its name and its addresses."];
-  const path = `/meshes/${device.mesh}/devices/${device.label}/disabled?peer=${device.first_peer_id}`;
+  const query = new URLSearchParams({ peer: device.first_peer_id, wireguard: device.wireguard });
+  const path = `/meshes/${device.mesh}/devices/${device.label}/disabled?${query}`;
   const progress = h("p", { class: "hint", role: "status", hidden: true }, `Waiting for its peer ${device.first_peer}…`);
   open(`${verb} ${device.name}?`, [h("p", {}, effect), progress], verb, async (values, form) => {
     progress.hidden = false;

@@ -20,8 +20,10 @@ export function removeDevice(client, device, changed) {
     `Remove ${device.name}?`,
     [h("p", {}, "It loses its connection within seconds. To use it again, add it as a new device.")],
     "Remove",
-    async () => {
-      const { warnings } = await client.request("DELETE", `/meshes/${device.mesh}/devices/${device.label}`);
+    async (values, form) => {
+      await warnOfLosses(client, form, "Remove", device.mesh, { node: device.address });
+      const path = `/meshes/${device.mesh}/devices/${device.label}?wireguard=${encodeURIComponent(device.wireguard)}`;
+      const { warnings } = await client.request("DELETE", path);
       finish(changed, `${device.name} was removed`, warnings);
     },
     true,
@@ -32,15 +34,10 @@ export function removeDevice(client, device, changed) {
 export function evictDevice(client, device, changed) {
   open(
     `Evict ${device.name}?`,
-    [
-      h(
-        "p",
-        {},
-        `It loses its connection through ${device.via[0].name} within seconds. Its key can never be used again.`,
-      ),
-    ],
+    [h("p", {}, `It loses its connection through ${device.via[0].name} within seconds. Its key can never be used again.`)],
     "Evict",
-    async () => {
+    async (values, form) => {
+      await warnOfLosses(client, form, "Evict", device.mesh, { node: device.address });
       const answer = await client.request("POST", `/meshes/${device.mesh}/evictions`, { node: device.address });
       finish(changed, `${device.name} was evicted`, evictionWarnings(answer));
     },
@@ -50,9 +47,8 @@ export function evictDevice(client, device, changed) {
 }
 
 // Shows what the mesh would lose, and what would break. The button then has to be pressed once more.
-export async function warnOfLosses(client, form, button, mesh, node = "", withGuests = false) {
-  const query = node && `?node=${node}${withGuests ? "&with_guests=true" : ""}`;
-  const { losses, stale = [] } = await client.get(`/meshes/${mesh}/losses${query}`);
+export async function warnOfLosses(client, form, button, mesh, query = {}) {
+  const { losses, stale = [] } = await client.get(`/meshes/${mesh}/losses?${new URLSearchParams(query)}`);
   const message = [...losses, ...stale].map((loss) => loss.message).join("; ");
   if (!message || form.dataset.warned === mesh + message) return;
   form.dataset.warned = mesh + message;
@@ -85,9 +81,9 @@ export function evict(client, world, node, changed) {
     "Evict",
     async ({ mesh = meshes[0].id, name, reason, guests }, form) => {
       if (name !== node.name) throw Object.assign(new Error("The name does not match."), { hint: `type ${node.name}` });
-      await warnOfLosses(client, form, "Evict", mesh, node.first.node, guests === "on");
-      const body = { node: node.first.node, reason, with_guests: guests === "on" };
-      const answer = await client.request("POST", `/meshes/${mesh}/evictions`, body);
+      const target = { node: node.first.node, with_guests: guests === "on" };
+      await warnOfLosses(client, form, "Evict", mesh, target);
+      const answer = await client.request("POST", `/meshes/${mesh}/evictions`, { ...target, reason });
       finish(changed, `${node.name} was evicted`, evictionWarnings(answer));
       followEviction(client, mesh, node.name, answer.tunnels, changed).catch((error) => changed(errorText(error)));
     },
@@ -174,11 +170,10 @@ function removeAdmin(client, mesh, row, changed) {
     `Remove ${name} as an admin?`,
     fields,
     "Remove",
-    async (values) => {
-      const answer = await client.request(
-        "DELETE",
-        `/meshes/${mesh.id}/admins/${row.node || row.key}${values.undo && `?undo=${values.undo}`}`,
-      );
+    async ({ undo }, form) => {
+      const node = row.node || row.key;
+      if (undo) await warnOfLosses(client, form, "Remove", mesh.id, { node, undo });
+      const answer = await client.request("DELETE", `/meshes/${mesh.id}/admins/${node}${undo && `?undo=${undo}`}`);
       const outcome = [`${name} is no longer an admin of ${mesh.name}`, ...cancellations(answer)].join(". ");
       finish(changed, outcome, answer.warnings);
     },

@@ -251,7 +251,9 @@ async function remove(client, world, mesh, person, changed) {
   ];
   const send = async (values) => {
     if (values.name.trim().toLowerCase() !== readable(person.name)) throw new Error("The name does not match.");
-    const done = await client.request("POST", pathOf(mesh, person, "evictions"), { reason: values.reason });
+    const held = [...person.machines, ...person.tokens, ...(person.admin_roles ?? [])];
+    const shown = [...held.map((one) => one.id ?? one.key), ...person.reach];
+    const done = await client.request("POST", pathOf(mesh, person, "evictions"), { reason: values.reason, shown });
     const problems = [
       ...done.failures,
       ...done.warnings,

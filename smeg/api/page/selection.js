@@ -1,7 +1,7 @@
 // Tags, evicts or forgets several machines. Each machine gets its own request, and every failure is reported.
 
-import { cancellations, checkRemovable, evictionWarnings } from "./access.js";
-import { allowCancel, choice, close, closeWithout, field, open } from "./dialog.js";
+import { cancellations, cautions, checkRemovable, evictionWarnings } from "./access.js";
+import { allowCancel, choice, close, closeWithout, dialogElement, field, open, whileSending } from "./dialog.js";
 import { readable } from "./names.js";
 import { hint } from "./panel.js";
 import { byId, collator, commands, count, errorText, h, plural, sleep, splitWords } from "./words.js";
@@ -69,11 +69,10 @@ function evict(client, lines, finish) {
   ];
   const evictOne = async ({ row }, reason) => {
     if (row.self) throw new Error("This machine serves the web UI. It can leave the mesh under Settings");
-    if (row.role !== "phone") {
-      const { losses, stale = [] } = await client.get(`/meshes/${row.mesh}/losses?node=${row.node}`);
-      const warning = [...losses, ...stale].map((loss) => loss.message).join("; ");
-      if (warning) throw new Error(`${warning}. To evict it anyway, click its row and press Evict…`);
-    }
+    const { losses, stale = [] } = await client.get(`/meshes/${row.mesh}/losses?node=${idOf(row)}`);
+    const warning = [...losses, ...stale].map((loss) => loss.message).join("; ");
+    const button = row.added_here ? "Remove…" : "Evict…";
+    if (warning) throw new Error(`${warning}. To continue anyway, click its row and press ${button}`);
     const answer = await client.request("POST", `/meshes/${row.mesh}/evictions`, { node: idOf(row), reason });
     return { ...answer, remarks: evictionWarnings(answer).map(errorText) };
   };
@@ -87,35 +86,30 @@ function evict(client, lines, finish) {
 }
 
 export function forget(client, lines, finish) {
-  const warning = h("p", { role: "status" });
-  const peers = lines.filter(({ row }) => row.role === "peer" && row.status !== "online");
-  const warnOfDevices = async () => {
-    for (const { row } of peers) {
-      const { losses } = await client.get(`/meshes/${row.mesh}/losses?node=${row.node}`);
-      const loss = losses.find(({ code }) => code === "devices-lost");
-      if (loss) warning.append(h("span", {}, commands(`With ${row.name}, ${loss.message}; ${loss.hint}. `)));
-      await sleep(PAUSE);
-    }
-  };
-  warnOfDevices().catch((error) => warning.append(errorText(error)));
+  const preview = h("div", { role: "status" });
   const fields = [
     names(lines),
     h("p", {}, "Forgetting removes offline machines from the lists. A machine reappears if it comes back online."),
-    warning,
+    preview,
   ];
-  open(
-    `Forget ${subject(lines)}?`,
-    fields,
-    "Forget",
-    (values, form) =>
-      forEach(lines, form, "Forgot", finish, async ({ row }) => {
-        if (row.role === "phone") throw new Error("A device cannot be forgotten. Remove or evict it");
-        if (!row.self && row.status === "online") throw new Error("It is online");
-        const answer = await client.request("POST", `/meshes/${row.mesh}/forgotten`, { node: row.node });
-        return { ...answer, remarks: answer.warnings.map(errorText) };
-      }),
-    true,
-  );
+  const ask = (row, more) => client.request("POST", `/meshes/${row.mesh}/forgotten`, { node: row.node, ...more });
+  const forgetOne = async ({ row }) => {
+    if (row.role === "phone") throw new Error("A device cannot be forgotten. Remove or evict it");
+    if (!row.self && row.status === "online") throw new Error("It is online");
+    const answer = await ask(row);
+    return { ...answer, remarks: answer.warnings.map(errorText) };
+  };
+  const send = (values, form) => forEach(lines, form, "Forgot", finish, forgetOne);
+  open(`Forget ${subject(lines)}?`, fields, "Forget", send, true);
+  whileSending(dialogElement().querySelector("[type=submit]"), async () => {
+    const isCancelled = allowCancel(preview.closest("form"));
+    for (const { row } of lines.filter(({ row }) => row.role !== "phone" && row.status !== "online")) {
+      if (isCancelled()) break;
+      const { warnings } = await ask(row, { dry_run: true }).catch((error) => ({ warnings: [error] }));
+      preview.append(...cautions(warnings));
+      await sleep(PAUSE);
+    }
+  });
 }
 
 // Calls `act` for one line after the other, until the user closes the form. `act` returns {changed, remarks}.

@@ -16,7 +16,7 @@ from smeg.cli.expiry_parameters import LASTS, Expiry
 from smeg.cli.mesh_of_machine import mesh_of_machine
 from smeg.cli.output import Cell, ago, cell_text, local_time, show_rows, size_text
 from smeg.cli.parameters import DEVICE, NODE, mesh_argument, output_option, owner_option
-from smeg.cli.program import report, shared_options, show_done, show_warning, with_settings
+from smeg.cli.program import report, report_with_hint, shared_options, show_done, show_warning, with_settings
 from smeg.cli.reach import reach_option
 from smeg.cli.settings import CliSettings
 from smeg.commands.devices import (
@@ -235,9 +235,13 @@ def remove(settings: CliSettings, mesh: str, name: str) -> None:
 
     result = remove_device(settings.ask, mesh, name)
     show_done(settings, result, f"{name} is no longer in {mesh}")
-    if result["evicted"] and settings.machine_format is None:
+    if settings.machine_format is not None:
+        return
+    if result["evicted"]:
         device = f"{result['name']} ({result.get('address')}) was a device of {result.get('peer')}"
         report("note", f"{device}, so it is evicted: its key is banned permanently")
+    for warning in result["warnings"]:
+        report_with_hint("warning", warning)
 
 
 @devices_group.command()

@@ -13,7 +13,7 @@ import click
 from smeg.cli.mesh_of_machine import mesh_of_machine
 from smeg.cli.network_parameters import address
 from smeg.cli.parameters import DEVICE, FILE, Duration, mesh_argument, output_option
-from smeg.cli.program import report, show_done, with_settings
+from smeg.cli.program import report, report_with_hint, show_done, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
 from smeg.client.configuring import load_config
@@ -110,6 +110,9 @@ def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
     """Remove a device that `export --static` has added."""
     result = settings.ask(DELETE_DEVICE({"mesh": mesh, "name": label_or_text(name)}))
     show_done(settings, result, f"{name} is no longer in {mesh}")
+    if settings.machine_format is None:
+        for warning in result.get("warnings", ()):
+            report_with_hint("warning", warning)
 
 
 def private_key(plan: InterfacePlan, config_file: Path | None) -> str:

@@ -278,13 +278,13 @@ def test_an_eviction_names_the_services_of_the_machine() -> None:
     assert admin.do("evict", node=other.name)["warnings"] == []
 
     (warning,) = admin.do("evict", node=first.name)["warnings"]
-    assert warning["message"] == "the service wiki still has the old host2 as a provider"
+    assert warning["message"] == "the service wiki has host2 as a provider, and does not pass to a replacement"
     assert f"`smeg-cli name add demo wiki --served-by host2 --served-by host3 {options}`" in warning["hint"]
     assert "name remove" not in warning["hint"]
     world.run(3.0)
 
     (warning,) = admin.do("evict", node=second.name)["warnings"]
-    assert warning["message"] == "the service wiki still has the old host3 as its only provider"
+    assert warning["message"] == "the service wiki has host3 as its only provider, and does not pass to a replacement"
     assert f"`smeg-cli name add demo wiki --served-by host3 {options}`" in warning["hint"]
     assert "`smeg-cli name remove demo wiki`" in warning["hint"]
 
