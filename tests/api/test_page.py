@@ -439,6 +439,8 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         assert "cy" in ada.members("paris")
         page.get_by_label("Type cy").fill("cy")
         page.locator("dialog").get_by_role("button", name="Evict", exact=True).click()
+        page.get_by_role("alert").get_by_text("office.lan points to cy").wait_for()
+        press(page, "Evict")
         wait_for_message(page, "Every reachable member has removed its tunnel to cy")
         assert "cy" not in ada.members("paris")
         page.locator("#shown").get_by_text("1 member", exact=True).wait_for()
