@@ -175,8 +175,8 @@ def test_each_failure_in_a_selection_is_reported_and_stays_selected(browser: Bro
         page.get_by_role("heading", name="Forgot 1 of 3 machines").wait_for()
         failures = page.locator(".failures li").all_inner_texts()
         assert failures == ["nas: It is online", "old-1: <i>old-1</i> is an admin"]
-        asked = [command.arguments["node"] for command in daemon.asked if command.name == "forget"]
-        assert asked == [node_id("old-1"), node_id("old-2")]
+        asked = [command.arguments for command in daemon.asked if command.name == "forget"]
+        assert [each["node"] for each in asked if not each.get("dry_run")] == [node_id("old-1"), node_id("old-2")]
         press(page, "Close")
         page.get_by_text("2 selected").wait_for()
         press(page, "Clear")
