@@ -53,6 +53,7 @@ def test_a_phone_and_a_person_are_removed_only_as_they_were_shown(browser, tmp_p
         form_mesh("home", ada)
         ada.does("device", "add", "ph", "--owner", "eve")
         ada.does("device", "add", "tablet")
+        ada.does("invite", "--owner", "eve")
         ada.does("rules", "apply", "-", "--yes", input="allow: [{from: ada}, {from: ph}]")
         with api_service(ada.socket) as api, opened(browser, api, refused=[404, 409, 503]) as page:
             dialog = page.get_by_role("dialog")
@@ -72,6 +73,12 @@ def test_a_phone_and_a_person_are_removed_only_as_they_were_shown(browser, tmp_p
             press(page, "Remove")
             dialog.get_by_text("now also has").wait_for()
             assert len(ada.does("device", "list")["devices"]) == 2
+            press(page, "Cancel")
+
+            page.get_by_role("row", name="tablet").get_by_role("button", name="Remove…").click()
+            dialog.locator("[name=name]").fill("eve")
+            press(page, "Remove")
+            page.get_by_role("heading", name="eve was removed").wait_for()
 
 
 def test_an_undo_the_admitted_members_and_forgetting_are_previewed(browser, tmp_path):
