@@ -31,7 +31,6 @@ _MODULES = {
 """By folder, the modules that are missing or that these options change."""
 _UNUSED_SOURCE = ("*/drivers/gpu/*.[ch]", "*/boot/dts", "*/sound/*.[ch]", "*/drivers/net/ethernet/*.[ch]", "*.rst")
 _KERNEL = "usr/bin/linux.uml"
-_CLOCK_SOURCE = Path(__file__).with_name("quick_clock.c")
 
 
 def user_mode(*, quick_clock: bool, processor: int) -> Boot:
@@ -39,7 +38,8 @@ def user_mode(*, quick_clock: bool, processor: int) -> Boot:
     Raises `NoGuestError`."""
     debian.require({"modprobe": "kmod"})
     built = cached("user-mode-linux", [repr((_SWITCHED_ON, _AS_MODULES, _MODULES))], _build)
-    preloaded = cached("quick-clock", [_CLOCK_SOURCE.read_bytes()], _build_clock) / "clock.so" if quick_clock else ""
+    libraries = ("large_xsave", "quick_clock") if quick_clock else ("large_xsave",)
+    preloaded = ":".join(str(_library(name)) for name in libraries)
 
     def boot(exchange: Path, build: Path) -> list[str]:
         # The guest's memory is a file in TMPDIR.
@@ -91,9 +91,15 @@ def _fetch_source(release: str, folder: Path) -> Path:
     return folder
 
 
-def _build_clock(folder: Path) -> None:
-    # The guest calls these functions on small stacks, which have no room for resolving a symbol.
-    run("gcc", "-O2", "-shared", "-fPIC", "-Wl,-z,now", "-o", folder / "clock.so", _CLOCK_SOURCE)
+def _library(name: str) -> Path:
+    """Compile the C file of this name, beside this file."""
+    source = Path(__file__).with_name(f"{name}.c")
+
+    def build(folder: Path) -> None:
+        # The guest calls these functions on small stacks, which have no room for resolving a symbol.
+        run("gcc", "-O2", "-shared", "-fPIC", "-Wl,-z,now", "-o", folder / f"{name}.so", source)
+
+    return cached(name, [source.read_bytes()], build) / f"{name}.so"
 
 
 if __name__ == "__main__":
