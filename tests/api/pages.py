@@ -1,10 +1,13 @@
 """Opens the web UI in a browser, and finds its parts."""
 
 import re
+import shlex
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
+from scenarios.real.hosts import Host
 from tests.api.api_service import Service
 from tests.helpers.nodes import GENEROUS, wait_for
 
@@ -89,3 +92,16 @@ def rules_text(page: Page) -> Locator:
 def press(page: Page, name: str) -> None:
     """Press a button in the dialog, or in the page if no dialog is open."""
     page.locator("dialog[open], body:not(:has(dialog[open])) main").get_by_role("button", name=name, exact=True).click()
+
+
+@contextmanager
+def browser_on(host: Host, chromium: str, folder: Path) -> Iterator[Browser]:
+    from playwright.sync_api import sync_playwright
+
+    launcher = folder / "chromium"
+    launcher.write_text(f'#!/bin/sh\nexec {shlex.join(host.command_line([chromium]))} "$@"\n')
+    launcher.chmod(0o700)
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=launcher, args=["--no-sandbox", "--no-proxy-server"])
+        yield browser
+        browser.close()

@@ -1,8 +1,6 @@
 """A mesh whose web UI is opened from other members."""
 
 import json
-import shlex
-from contextlib import contextmanager
 
 from tests.daemons.fresh import fresh
 from tests.daemons.phones import Phone
@@ -70,19 +68,6 @@ class Home:
         curl = self.phone.host.start([*argv, f"{self.page}api/v2/events/stream"], log=log)
         wait_for("the stream begins", lambda: "event: there" in log.read_text(), 10)
         return curl
-
-
-@contextmanager
-def browser_on(host, chromium, folder):
-    from playwright.sync_api import sync_playwright
-
-    launcher = folder / "chromium"
-    launcher.write_text(f'#!/bin/sh\nexec {shlex.join(host.command_line([chromium]))} "$@"\n')
-    launcher.chmod(0o700)
-    with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=launcher, args=["--no-sandbox", "--no-proxy-server"])
-        yield browser
-        browser.close()
 
 
 def open_in(context, url):

@@ -8,8 +8,8 @@ import signal
 
 import pytest
 
-from tests.api.pages import open_tab
-from tests.api.remote_browsers import CLOSED, Home, browser_on, open_in, request
+from tests.api.pages import browser_on, open_tab
+from tests.api.remote_browsers import CLOSED, Home, open_in, request
 from tests.helpers.nodes import GENEROUS, wait_for, wait_for_value
 
 pytestmark = pytest.mark.slow

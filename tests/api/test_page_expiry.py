@@ -5,8 +5,8 @@ import sys
 import pytest
 
 from smeg.api.sign_ins import LINK_SECONDS, SIGN_IN_SECONDS
-from tests.api.pages import row
-from tests.api.remote_browsers import Home, browser_on, open_in
+from tests.api.pages import browser_on, row
+from tests.api.remote_browsers import Home, open_in
 
 pytestmark = pytest.mark.long
 

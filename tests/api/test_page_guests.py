@@ -5,8 +5,8 @@ from contextlib import ExitStack
 import pytest
 
 from tests.api.office import SUBNET, Office
-from tests.api.pages import open_tab, press
-from tests.api.remote_browsers import browser_on, open_in
+from tests.api.pages import browser_on, open_tab, press
+from tests.api.remote_browsers import open_in
 from tests.daemons.phones import Phone
 from tests.helpers.nodes import wait_for, wait_for_value
 

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from tests.api.pages import open_rules, press, rules_text
-from tests.api.remote_browsers import Home, browser_on, open_in, request
+from tests.api.pages import browser_on, open_rules, press, rules_text
+from tests.api.remote_browsers import Home, open_in, request
 from tests.helpers.nodes import wait_for
 
 pytestmark = pytest.mark.long

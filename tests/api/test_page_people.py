@@ -4,8 +4,8 @@ import time
 
 import pytest
 
-from tests.api.pages import choose, open_rules, open_tab, press, row, rules_text
-from tests.api.remote_browsers import Home, browser_on, open_in, request
+from tests.api.pages import browser_on, choose, open_rules, open_tab, press, row, rules_text
+from tests.api.remote_browsers import Home, open_in, request
 from tests.daemons.fresh import fresh
 from tests.daemons.unprivileged import serve_name
 from tests.helpers.nodes import Node, wait_for_value

@@ -8,7 +8,8 @@ from types import SimpleNamespace
 import pytest
 import trustme
 
-from tests.api.remote_browsers import browser_on, open_in
+from tests.api.pages import browser_on
+from tests.api.remote_browsers import open_in
 from tests.machines.bed import switch_on
 from tests.machines.keycloak import ISSUER, SECRET, Keycloak
 from tests.machines.logins import WITH_SSH, add_alice, at_terminal

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.api.pages import choose, press, wait_for_message
-from tests.api.remote_browsers import browser_on, open_in
+from tests.api.pages import browser_on, choose, press, wait_for_message
+from tests.api.remote_browsers import open_in
 from tests.helpers.pasting import recipes, with_code
 from tests.machines import packages
 from tests.machines.bed import Bed, switch_on

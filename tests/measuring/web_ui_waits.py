@@ -12,8 +12,8 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 from scenarios.real.hosts import World
-from tests.api.pages import choose, open_rules, open_tab, press, row, rules_text
-from tests.api.remote_browsers import browser_on
+from smeg.errors import LocalError
+from tests.api.pages import browser_on, choose, open_rules, open_tab, press, row, rules_text
 from tests.conftest import CHROMIUM
 from tests.measuring import company
 from tests.measuring.admin_commands import Admin
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 
 def measure(machines: int) -> Iterator[tuple[str, str]]:
+    if CHROMIUM is None:
+        raise LocalError("command-failed", "there is no Chromium on this host")
     for size in sorted({10, max(10, machines // 4), machines}):
         with World() as world, TemporaryDirectory() as folder:
             admin = Admin(world, SOURCES, size, scale=1)
