@@ -20,6 +20,7 @@ START_SECONDS = 100
 LOG_SOURCES = 250
 """Each has `FIRST_ROWS` rows, which makes 16,000."""
 ROUNDS = 3
+SHORT_ROUNDS = 7
 _COMPLETING = ("env", "_SMEG_CLI_COMPLETE=bash_complete", "COMP_CWORD=2", "COMP_WORDS=smeg-cli ping m1", "smeg-cli")
 _SHORT_COMMANDS = ("status", "why m0", "why m0 m1", "shares", "rules show")
 
@@ -45,11 +46,23 @@ def measure_reading(machines: int, checkout: Path | None = None) -> Iterator[tup
         for admin in admins:
             admin.prepare()
             admin.run("smeg-cli", "rules", "apply", "rules.yaml", "--yes")
-        for line in _SHORT_COMMANDS:
-            yield f"`{line}`", _in_turns(admins, checkout, "smeg-cli", *line.split())
-        yield "completing a name", _in_turns(admins, checkout, *_COMPLETING)
+        yield from _beside_status(admins, checkout)
         rows = min(map(fill_log, admins))
         yield f"`connections` with {rows:,} rows", _in_turns(admins, checkout, "smeg-cli", "connections")
+
+
+def _beside_status(admins: list[Admin], checkout: Path | None) -> Iterator[tuple[str, str]]:
+    """Each round has all commands, because other load changes their times by more than they differ."""
+    commands = {f"`{line}`": ("smeg-cli", *line.split()) for line in _SHORT_COMMANDS}
+    commands["completing a name"] = _COMPLETING
+    rounds = []
+    for _ in range(SHORT_ROUNDS):
+        rounds.append({name: [admin.cost_with_client(*argv) for admin in admins] for name, argv in commands.items()})
+
+    for name in commands:
+        seconds = [median(costs) for costs in zip(*(each[name] for each in rounds), strict=True)]
+        factor = median(each[name][0] / each["`status`"][0] for each in rounds)
+        yield name, f"{factor:.2f} times `status`: {_shown(seconds, checkout)}"
 
 
 def fill_log(admin: Admin) -> int:
