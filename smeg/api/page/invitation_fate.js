@@ -21,8 +21,8 @@ export function codeStatus(client, mesh, id, expiry) {
       try {
         const { tokens } = await client.get(`/meshes/${mesh}/tokens?all=true`);
         const token = tokens.find((one) => one.id === id);
-        if (token?.used) return show("arrived", `✓ ${readable(token.used_by[0] ?? "The machine")} has joined`);
-        show(...unusedWords(token, expiry));
+        if (token?.used_by.length) return show("arrived", `✓ ${readable(token.used_by[0])} has joined`);
+        show(...stateWords(token, expiry));
       } catch (error) {
         show("wrong", `It is unknown whether the machine has joined: ${errorText(error)}`);
       }
@@ -34,7 +34,8 @@ export function codeStatus(client, mesh, id, expiry) {
 }
 
 // smeg-api cancels the token of a code that has died.
-function unusedWords(token, expiry) {
+function stateWords(token, expiry) {
+  if (token?.used) return ["waiting", "The code was used. Waiting for the machine to join …"];
   if (Date.now() >= expiry) return ["wrong", "This code has expired. Invite the machine again."];
   if (token?.state === "valid") return ["waiting", WAITING];
   return ["wrong", "This code no longer works: it was mistyped three times, or cancelled. Invite the machine again."];
