@@ -13,6 +13,7 @@ import zlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from functools import cached_property, lru_cache
+from itertools import chain
 from typing import Any
 
 import orjson
@@ -158,6 +159,8 @@ def unpack(value: bytes) -> SignedRules:
             case {"text": str(text), "names": dict(names), "until": int(until), **optional}:
                 users: Any = optional.get("users", {})
                 ids = {name: tuple(map(str, bound)) for name, bound in (names | users).items()}
+                if not all(each.isprintable() for each in chain(ids, *ids.values())):
+                    raise ValueError("a name or an id has a control character")
                 return SignedRules(text, ids, end_of_trial(until))
     except (zlib.error, TypeError) as error:
         raise ValueError(str(error)) from error
