@@ -21,7 +21,7 @@ from tests.helpers.canned_daemon import Answer, CannedDaemon, canned_daemon
 
 REFRESH_SECONDS = 5
 REFRESHES = 61
-"""A little more than the five minutes after which the members are asked for their problems again."""
+"""Five minutes, in which the members are asked for their problems several times."""
 INSTRUMENTS = """{
   const plain = fetch;
   window.unanswered = 0;
