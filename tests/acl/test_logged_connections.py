@@ -4,6 +4,7 @@ from ipaddress import IPv4Network
 from typing import Any
 
 import pytest
+from fastapi import Request
 
 from actors.control.reports.access.log_pages import log_page
 from actors.control.reports.access.logged_connections import LogJudge
@@ -11,6 +12,7 @@ from actors.control.reports.queries import QUERIES, Query
 from scenarios.simulated.simulation import World
 from smeg.acl.entities import Entity, Kind, known_entities
 from smeg.acl.signed_rules import NO_RULES, check
+from smeg.api.rules import diff_rules
 from smeg.client.connections import breakage, connections_of
 from smeg.commands.catalogue import find
 from smeg.commands.checking import validate_arguments
@@ -23,7 +25,7 @@ from smeg.errors import LocalError, SmegError
 from smeg.model.host_setup.connection_log import Attempt, ConnectionLog
 from tests.budgets.calls import calls_by_module
 from tests.budgets.judging import check as check_budgets
-from tests.mesh.worlds import UntracedWorld
+from tests.mesh.worlds import UntracedWorld, quick_mesh
 
 RULES = "allow: [{from: host1}, {from: host3, to: host2, ports: [%s]}]"
 
@@ -202,3 +204,15 @@ def test_the_calls_for_a_log_in_which_each_source_has_passed_and_failed(desk: De
     desk.logs["host2"] = ConnectionLog(tuple(attempts))
     assert len(desk.rows()) == 200
     check_budgets({"calls-for-200-logged-connections": calls_by_module(desk.rows)}, headroom=0.05)
+
+
+@pytest.mark.slow
+def test_the_api_names_a_connection_that_was_just_used():
+    world = quick_mesh(1, 3)
+    world.run(5.0)
+    desk = Desk(world)
+    desk.logs["host2"] = ConnectionLog((desk.attempt("host3", 80), desk.attempt("host3", 81)), covers=60)
+    request = Request({"type": "http", "client": ("127.0.0.1", 40000), "server": ("127.0.0.1", 51880)})
+    answer = diff_rules(desk, {"mesh": "demo", "text": "allow: [{from: host3, to: host2, ports: 80}]"}, request)
+    broken = [each["text"] for each in answer["remarks"] if each["label"] == "would break"]
+    assert broken == ["host3 to host2 81/tcp, last used 5s ago"]
