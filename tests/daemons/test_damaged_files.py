@@ -217,3 +217,14 @@ def test_the_clean_up_removes_the_interface_of_a_damaged_mesh(admin: Node) -> No
     admin.host.run(["smeg-node", "--config", "node.yaml", "--clean-up"], timeout=120)
     # A killed daemon leaves the files of its control socket.
     wait_for_value("nothing is left", lambda: [each for each in left_over(admin) if each[:5] != "file "], [], 10)
+
+
+def test_the_clean_up_removes_the_names_that_a_killed_daemon_has_left(world: World) -> None:
+    node = Node(world.host("killed"), world.wireguard(), hostsFile="/run/home/hosts")
+    hosts = node.host.folder / "hosts"
+    hosts.write_text("127.0.0.1 localhost\n")
+    start_mesh([node], "alone")
+    wait_for("the name is written", lambda: "killed.alone.smeg" in hosts.read_text(), 20)
+    node.kill9()
+    node.host.run(["smeg-node", "--config", "node.yaml", "--clean-up"], timeout=120)
+    assert hosts.read_text() == "127.0.0.1 localhost\n"
