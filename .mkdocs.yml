@@ -35,6 +35,7 @@ nav:
           - guides/git.md
           - guides/firewall.md
       - Operation:
+          - guides/what-survives.md
           - guides/ask-members.md
           - guides/alerts.md
           - guides/mounts.md
