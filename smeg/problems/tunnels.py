@@ -158,8 +158,8 @@ NO_ML_KEM = ProblemKind(
     "no-ml-kem",
     Severity.NOTE,
     Scope.MACHINE,
-    "Tunnels have no post-quantum preshared keys, because the Python package `cryptography` lacks ML-KEM.",
-    "install version 48 or later of it from PyPI, and restart smeg-node; or set `presharedKeys: false`",
+    "Tunnels have no post-quantum preshared keys, because neither libsodium nor `cryptography` has ML-KEM.",
+    "install `cryptography` from PyPI, and restart smeg-node; or set `presharedKeys: false`",
 )
 
 CONNECTIVITY_SYMPTOMS = (NO_PEER, PEER_UNREACHABLE, UDP_BLOCKED, ISOLATED_PEER, MEMBER_UNREACHABLE)

@@ -8,10 +8,8 @@ def _choose() -> MlKem | None:
     # libzmq has loaded libsodium already, whereas `cryptography` would take another 9 MiB.
     if sodium := sodium_ml_kem.load():
         return sodium
-    try:
-        from actors.paths.edges import openssl_ml_kem
-    except ImportError:  # `cryptography` is older than version 48.
-        return None
+    from actors.paths.edges import openssl_ml_kem
+
     return openssl_ml_kem.load()
 
 

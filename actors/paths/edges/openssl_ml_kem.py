@@ -1,4 +1,4 @@
-"""Wraps ML-KEM-768 from the package `cryptography`. Importing this module fails if that is too old."""
+"""Wraps ML-KEM-768 from the package `cryptography`."""
 
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric.mlkem import MLKEM768PrivateKey, MLKEM768PublicKey

@@ -45,7 +45,7 @@ def general_notes(
     """The notes about keys, exit nodes, load, names and versions."""
     notes = [*_keys_without_backup(views, keys), *_ipv6_only_exits(views, policy), *_paused_exit(policy)]
     if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views):
-        message = "the Python package cryptography has no ML-KEM here, so tunnels have no post-quantum preshared keys"
+        message = "neither libsodium nor cryptography has ML-KEM here, so tunnels have no post-quantum preshared keys"
         notes.append(NO_ML_KEM.problem(message))
     if any(view.is_overloaded for view in views):
         notes.append(OVERLOADED.problem("smeg-node is lagging, so it detects changes late"))
