@@ -1,16 +1,17 @@
-"""A mesh of the newest release, with a guest, a phone, a service, an alert and exit exceptions, upgrades host by host
-while pings flow. The member that has the last three is rolled back and upgraded again. After each step, every host
-connects to every other.
+"""A mesh of the newest release, with a guest, a phone, a service, a bridge, an alert and exit exceptions, upgrades host
+by host while pings flow. The bridge and the member with the alert are each rolled back and upgraded again. After each
+step, every host connects to every other. Then the admin fails, and the release's spare file and root key are used.
 
-`hub` is the admin, the exit node and the peer of `phone`, and `web` a second peer. The clients `laptop` and `desktop`
-have no direct path, so a peer relays their packets. `visitor` is the guest. `nas` is there to go offline. `pytest -s`
-prints the pings that each step has lost.
+`hub` is the admin, the exit node and the peer of `phone`. `web` is the phone's spare, and the bridge to the mesh of
+`partner`. The clients `laptop` and `desktop` have no direct path, so a peer relays their packets. `visitor` is the
+guest. `nas` is there to go offline. `pytest -s` prints the pings that each step has lost.
 """
 
 import json
 import signal
 import sys
 from functools import partial
+from ipaddress import ip_network
 from itertools import combinations
 
 import pytest
@@ -26,9 +27,11 @@ from tests.daemons.webhooks import Webhook, url
 from tests.helpers.left_out import need
 from tests.helpers.nodes import GENEROUS, Node, all_at_once, form_mesh, wait_for, wait_for_value, wait_until_all_alive
 from tests.released import programs
+from tests.released.comparing import holds
 from tests.released.kept import NEWEST, VERSIONS
 
 MESH = "home"
+BRIDGED_MESH = "work"
 OLD_VERSION = VERSIONS[NEWEST]
 EXCEPTED = (WEB_4, WEB_6)
 NOT_EXCEPTED = ("203.0.113.80", "2001:db8:81::80")
@@ -42,17 +45,19 @@ RULES = f"""allow:
 """
 LATER_RULES = (f"{{from: all, to: laptop, ports: {PORT}}}", "{from: non-guests, to: site:wiki}")
 """The first must leave the guest out, and the second needs the service."""
+ROOT_FILE = ("home.root", "--passphrase-file", "passphrase")
 GUEST = ("--owner=priya", "--lasts=30d", f"--reach=hub:{PORT}", "--reach=hub:icmp")
 ACCESS = {
-    "hub": {"web", "laptop", "desktop", "nas", "phone", "visitor"},
-    "laptop": {"hub", "web", "desktop", "nas", "phone", "visitor"},
-    "web": {"laptop", "phone"},
-    "desktop": {"web", "laptop"},
-    "nas": {"web", "laptop"},
-    "phone": {"web", "laptop", "desktop"},
+    "hub": {"web", "laptop", "desktop", "nas", "phone", "visitor", "partner"},
+    "laptop": {"hub", "web", "desktop", "nas", "phone", "visitor", "partner"},
+    "web": {"laptop", "phone", "partner"},
+    "desktop": {"web", "laptop", "partner"},
+    "nas": {"web", "laptop", "partner"},
+    "phone": {"web", "laptop", "desktop", "partner"},
     "visitor": {"hub"},
+    "partner": {"desktop"},
 }
-"""The hosts that each host may reach on `PORT`."""
+"""The hosts that each host may reach on `PORT`. The mesh of `partner` has no rules, so only the guest is kept out."""
 MAX_LOST_BY_RELAY_CHANGES = 20
 """A client may change its relay when either of them restarts, and each change needs a new handshake. These pings take
 2 s, whereas WireGuard by itself would repeat a handshake only after 5 s."""
@@ -106,8 +111,9 @@ class Mesh:
         self.nodes = [Node(world.host(name), world.wireguard(), role=role) for name, role in roles.items()]
         self.hub, self.web, self.laptop, self.desktop, self.nas = self.nodes
         self.visitor = Node(world.host("visitor"), world.wireguard(), role=None)
+        self.partner = Node(world.host("partner"), world.wireguard())
         self.phone = Phone(world)
-        self._hosts = {each.host.name: each.host for each in (*self.nodes, self.visitor, self.phone)}
+        self._hosts = {each.host.name: each.host for each in (*self.nodes, self.visitor, self.partner, self.phone)}
         for host in self._hosts.values():
             serve_name(host)
         for node in self.nodes:
@@ -115,11 +121,13 @@ class Mesh:
         for node, other in ((self.laptop, self.desktop), (self.desktop, self.laptop)):
             sh(node.host, "; ".join(f"ip route add unreachable {other.host.address(family)}" for family in (4, 6)))
 
-        all_at_once(lambda node=node: node.start(*release) for node in (*self.nodes, self.visitor))
+        all_at_once(lambda node=node: node.start(*release) for node in (*self.nodes, self.visitor, self.partner))
         form_mesh(self.nodes, MESH)
         wait_until_all_alive(self.nodes, MESH)
         self.run_in_release(self.hub, "ipv4", "on")
+        self._add_bridge()
         self._add_phone_and_guest()
+        self._move_root_key_to(self.web)
         self.run_in_release(self.hub, "exit", "offer")
         wait_for("the exit node is known", lambda: self.laptop.call("exits")["exits"] != [], 20)
         self.run_in_release(self.laptop, "exit", "use", "hub", *(f"--except={address}" for address in EXCEPTED))
@@ -130,13 +138,33 @@ class Mesh:
     def run_in_release(self, node, *argv, **options):
         return node.host.run([*self._release, "smeg-cli", *argv], timeout=GENEROUS, **options)
 
+    def _add_bridge(self):
+        form_mesh([self.partner, self.web], BRIDGED_MESH)
+        self.run_in_release(self.web, "bridge", "on")
+        address = self.partner.address(BRIDGED_MESH)
+        self._addresses = {"partner": (address,)}
+        # The phone's files get only the routes that their peer has.
+        wait_for("the bridge forwards", lambda: self.hub.pings(address), 30)
+
+    def _move_root_key_to(self, node):
+        """Only the exported file stays, and it lies unused on this node."""
+        (self.hub.host.folder / "passphrase").write_text("a long passphrase")
+        self.run_in_release(self.hub, "root", "export", MESH, *ROOT_FILE)
+        self.run_in_release(self.hub, "root", "forget", MESH)
+        for name in ("home.root", "passphrase"):
+            (self.hub.host.folder / name).move_into(node.host.folder)
+
     def _add_phone_and_guest(self):
-        made = json.loads(self.run_in_release(self.hub, "--json", "device", "add", "phone").stdout)
+        made = json.loads(self.run_in_release(self.hub, "--json", "device", "add", "phone", "--spare=web").stdout)
         self.phone.up(made["configuration"])
-        self.run_in_release(self.hub, "rules", "apply", "-", "--yes", input=RULES)
+        self.spare_file = made["spare_configuration"]
+        # The admin is not in the other mesh, so it has to name it by its prefix.
+        bridged = ip_network((self.partner.address(BRIDGED_MESH), 64), strict=False)
+        rules = f"{RULES}  - {{from: '{bridged}', to: desktop, ports: {PORT}}}\n"
+        self.run_in_release(self.hub, "rules", "apply", "-", "--yes", input=rules)
         invitation = json.loads(self.run_in_release(self.hub, "--json", "invite", *GUEST).stdout)
         self.visitor.call("join-mesh", token=invitation["token"])
-        self._addresses = {"phone": (made["address"], made["ipv4"])}
+        self._addresses["phone"] = made["address"], made["ipv4"]
         for node in (*self.nodes, self.visitor):
             self._addresses[node.name] = node.address(MESH), self.hub.ipv4_of(MESH, node.name)
 
@@ -153,7 +181,7 @@ class Mesh:
         wait_for("all members enforce the rules", are_enforced, 30)
 
     def check_access(self, step, offline=()):
-        """Connect from every host to both addresses of every other."""
+        """Connect from every host to both addresses of every other. Only IPv6 crosses the bridge."""
         names = [name for name in self._hosts if name not in offline]
         expected, found = {}, {}
 
@@ -161,7 +189,8 @@ class Mesh:
             for target in names:
                 if target == source:
                     continue
-                for address in self._addresses[target]:
+                addresses = self._addresses[target]
+                for address in addresses[:1] if source == "partner" else addresses:
                     expected[source, target, address] = target if target in ACCESS[source] else "refused"
                     found[source, target, address] = first_answer(self._hosts[source], address)
 
@@ -171,7 +200,8 @@ class Mesh:
     def _start_pings(self):
         flows = [(self.laptop, None, address) for address in NOT_EXCEPTED]
         pairs = combinations((self.laptop, self.desktop, self.web, self.hub), 2)
-        for sender, receiver in (*pairs, (self.phone, self.web), (self.visitor, self.hub)):
+        others = (self.phone, self.web), (self.visitor, self.hub), (self.desktop, self.partner)
+        for sender, receiver in (*pairs, *others):
             flows += [(sender, receiver, address) for address in self._addresses[receiver.name]]
         return {flow: self._answered_pings(flow) for flow in flows}
 
@@ -184,10 +214,11 @@ class Mesh:
     def _latest_handshakes(self):
         """The Unix time of the latest handshake in the tunnel of each flow."""
         handshakes = {}
+        next_hops = {None: self.hub, self.partner: self.web}
         for flow in self._flows:
             sender, receiver, _ = flow
             member = self.hub if sender is self.phone else sender
-            handshakes[flow] = latest_handshake(member, receiver or self.hub)
+            handshakes[flow] = latest_handshake(member, next_hops.get(receiver, receiver))
         return handshakes
 
     def check_lost_pings(self, step):
@@ -219,9 +250,10 @@ class Mesh:
     def _restart(self, node, version, *command):
         node.stop(signal.SIGUSR1)  # `service restart` sends this signal.
         node.start(*command)
+        mesh, observers = (BRIDGED_MESH, [self.web]) if node is self.partner else (MESH, [self.hub, self.web])
 
         def as_seen():
-            rows = [each.members(MESH)[node.name] for each in (self.hub, self.web, node)]
+            rows = [each.members(mesh)[node.name] for each in (*observers, node)]
             return {(row["version"], row["state"]) for row in rows}
 
         wait_for_value(f"{node.name} is back", as_seen, {(version, "alive")}, 60)
@@ -292,7 +324,7 @@ def test_an_upgrade_and_a_rollback_keep_the_tunnels_the_access_and_the_settings(
     before = settings(laptop)
 
     def check_all_works(step):
-        wait_for_value("the settings", lambda: settings(laptop), before, 20)
+        wait_for(f"{step}, and the settings are {before}", lambda: holds(settings(laptop), before), 20)
         mesh.wait_until_exceptions_apply()
         mesh.wait_for_healthy_providers(web, laptop)
         mesh.check_access(step, offline=[nas.name])
@@ -300,9 +332,14 @@ def test_an_upgrade_and_a_rollback_keep_the_tunnels_the_access_and_the_settings(
             assert first_answer(user.host, address, SERVICE_PORT) in ("web", "laptop"), step
         assert fetch(mesh.visitor.host, address, SERVICE_PORT) not in ("web", "laptop"), step
 
-    for node in (desktop, hub, mesh.visitor, laptop, web):
+    for node in (desktop, hub, mesh.visitor, laptop, web, mesh.partner):
         mesh.upgrade(node)
         check_all_works(f"{node.name} is upgraded")
+
+    mesh.roll_back(web)
+    check_all_works("web is rolled back")
+    mesh.upgrade(web)
+    check_all_works("web is upgraded again")
 
     mesh.roll_back(laptop)
     check_all_works("laptop is rolled back")
@@ -321,3 +358,14 @@ def test_an_upgrade_and_a_rollback_keep_the_tunnels_the_access_and_the_settings(
     assert laptop.problems() == []
     mesh.check_access("the end")
     mesh.check_lost_pings("the end")
+
+    hub.stop()
+    mesh.phone.up(mesh.spare_file)
+    mesh.check_access("the phone uses its spare", offline=[hub.name])
+
+    web.cli("root", "use", *ROOT_FILE)
+    web.cli("admin", "add", MESH, "desktop")
+    wait_for("desktop is an admin", lambda: desktop.cli("invite", check=False).returncode == 0, 30)
+    rules = desktop.cli("rules", "show").stdout + f"  - {{from: web, to: nas, ports: {PORT}}}\n"
+    desktop.cli("rules", "apply", "-", "--yes", input=rules)
+    assert first_answer(web.host, nas.address(MESH)) == "nas"
