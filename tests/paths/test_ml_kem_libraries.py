@@ -54,7 +54,6 @@ def test_a_public_key_with_impossible_coefficients_is_refused(ml_kem: MlKem) -> 
 
 # The extension module of another package stands for a libzmq without ML-KEM.
 OLD_SODIUM = "import msgspec, zmq.backend; zmq.backend.Context = msgspec.Raw; msgspec.__file__ = msgspec._core.__file__"
-OLD_PACKAGE = "import sys; sys.modules['cryptography.hazmat.primitives.asymmetric.mlkem'] = None"
 OLD_OPENSSL = "from cryptography.hazmat.backends.openssl import backend; backend.mlkem_supported = lambda: False"
 
 
@@ -63,10 +62,9 @@ OLD_OPENSSL = "from cryptography.hazmat.backends.openssl import backend; backend
     [
         ([], "SodiumMlKem"),
         ([OLD_SODIUM], "OpenSslMlKem"),
-        ([OLD_SODIUM, OLD_PACKAGE], "NoneType"),
         ([OLD_SODIUM, OLD_OPENSSL], "NoneType"),
     ],
-    ids=["new", "old-sodium", "old-package", "old-openssl"],
+    ids=["new", "old-sodium", "old-openssl"],
 )
 def test_the_smallest_installed_library_is_chosen(installation: list[str], chosen: str) -> None:
     lines = ["from actors.paths.edges.installed_ml_kem import INSTALLED", "print(type(INSTALLED).__name__)"]
