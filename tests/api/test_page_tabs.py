@@ -217,6 +217,9 @@ def test_another_machine_gets_the_right_and_the_command_works_there(browser: Bro
         page.get_by_role("button", name="Use on ada").wait_for()
         own = ada.members("home")["ada"]
         assert (own["shares"], own["exit"]) == ([], False)
+    # A subnet router is not evicted together with others, which the next test does.
+    cy.does("unshare", "192.168.1.0/24")
+    wait_for_value("its subnets", lambda: ada.members("home")["cy"]["shares"], [], 20)
 
 
 @pytest.mark.long
