@@ -160,7 +160,7 @@ def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     """Remove a device of this node. Returns None if it has no such device."""
     with suppress_codes("unknown-static", "static-needs-peer"):
         deleted = ask(DELETE_DEVICE({"mesh": mesh, "name": name}))
-        warnings = deleted.get("warnings", [])  # A daemon with 2.0.0 sends none.
+        warnings = deleted["warnings"]
         removed = RemovedDevice(name=deleted["name"], evicted=False, warnings=warnings, changed=deleted["changed"])
         return {**removed, **joint_delivery(deleted)}
     return None

@@ -111,7 +111,7 @@ def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
     result = settings.ask(DELETE_DEVICE({"mesh": mesh, "name": label_or_text(name)}))
     show_done(settings, result, f"{name} is no longer in {mesh}")
     if settings.machine_format is None:
-        for warning in result.get("warnings", ()):
+        for warning in result["warnings"]:
             report_with_hint("warning", warning)
 
 
