@@ -64,7 +64,7 @@ class OwnerAccess(NamedTuple):
     reach: OwnedReach | None = None
 
     def descriptions(self) -> dict[str, str]:
-        """All that `end_access` would end, by the id of a machine or token, an admin's key, or a destination."""
+        """A phrase for each machine, token, admin role and destination that `end_access` would end, by its id."""
         found = {role["key"]: f"the admin role of {role['name']}" for role in self.admin_roles}
         found |= {each["id"]: each["name"] for each in self.machines}
         found |= {each["id"]: f"the token {each['id']}" for each in self.tokens}

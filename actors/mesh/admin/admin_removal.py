@@ -65,7 +65,7 @@ def remove_admin(context: MeshContext, arguments: commands.RemoveAdminRequest) -
 
 
 def preview_undo(context: MeshContext, text: str, seconds: int) -> list[Problem]:
-    """What `remove_admin` would do with `undo`. This signs nothing. Raises `LocalError`."""
+    """The effects that `remove_admin` would have with `undo`. This signs nothing. Raises `LocalError`."""
     admin = _find_admin(context.directory, text)
     guard = UndoGuard(context, _forecast(context, admin))
     _check_stays_member(context, guard.forecast)
