@@ -280,7 +280,7 @@ ADDED = {"name": "phone", "address": "fd00::9", "prefix": "fd00::/64", "expires"
 @pytest.fixture
 def daemon(tmp_path: Path) -> Iterator[CannedDaemon]:
     with canned_daemon(tmp_path / "run" / "control.sock") as made:
-        made.answers |= {"plan": PLAN, "add-static": ADDED, "delete-static": {"name": "phone"}}
+        made.answers |= {"plan": PLAN, "add-static": ADDED, "delete-static": {"name": "phone", "warnings": []}}
         yield made
 
 
