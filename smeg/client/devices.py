@@ -146,15 +146,13 @@ def new_device(
 
     if move is not None:
         peer = DevicePeer(ask, move["peer"])
-        if move["loses_spare"] and _spare_in(options) is None:
-            move = {**move, "warnings": [*move["warnings"], f"{move['name']} has no spare any more; see --failover"]}
+        move = _with_warning_of_lost_spare(move, options)
         options = _with_spare_of(move, {**options, "name": move["name"]})
     elif renew:
         peer, name = locate_device(ask, mesh, options["name"], options.get("peer"))
         options = {**options, "name": name}
     else:
-        request = DevicePeersRequest(mesh=mesh, peer=options.get("peer"), spare=_spare_in(options))
-        peer = choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
+        peer = _peer_for_new_device(ask, options)
     with peer.parsing():
         plan = _plan(peer, options, renew, move)
         old_key = move["moved"]["wireguard"] if move and "moved" in move else plan.device.get("wireguard")
@@ -184,8 +182,6 @@ def new_device(
         files["warnings"] += unrouted
         files["remarks"] += [*unrouted, *spare_remarks]
         _add_remarks(files, [*checked["warnings"], *added["access_warnings"]])
-        if "ends" in added:
-            files["ends"] = added["ends"]
         if added.get("guest"):
             await_guest_tag(peer, mesh, added["name"])
             if not renew:
@@ -193,10 +189,8 @@ def new_device(
         _add_remarks(files, _await_ready(peer, plan, added))
         if plan.is_guest:
             _add_destinations(ask, files, plan, checked, {*tags, *later_tags}, arguments["wireguard"])
-        gets_internet_by_reach = checked["uses_exit"]  # The reach is signed only after the file is delivered.
-        if plan.uses_exit and not gets_internet_by_reach and not later_tags:
-            denial = denial_of_internet(ask, mesh, added["name"], added["address"], is_guest=plan.is_guest)
-            _add_remarks(files, [problem_row(denial)] if denial else [])
+        if not later_tags:
+            _add_remarks(files, _internet_denial(ask, mesh, plan, added, checked))
         if reach:  # The device's name may have made a destination ambiguous.
             check_newcomer(ask, newcomer)
         yield files
@@ -213,6 +207,17 @@ def new_device(
 def prepare_move(ask: Ask, mesh: str, name: str, peer: str) -> PreparedMove:
     """Raises `LocalError`. This changes nothing."""
     return ask(PREPARE_MOVE({"mesh": mesh, "name": _canonical_identifier(ask, mesh, name), "peer": peer}))
+
+
+def _peer_for_new_device(ask: Ask, options: DeviceOptions) -> DevicePeer:
+    request = DevicePeersRequest(mesh=options["mesh"], peer=options.get("peer"), spare=_spare_in(options))
+    return choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
+
+
+def _with_warning_of_lost_spare(move: PreparedMove, options: DeviceOptions) -> PreparedMove:
+    if not move["loses_spare"] or _spare_in(options) is not None:
+        return move
+    return {**move, "warnings": [*move["warnings"], f"{move['name']} has no spare any more; see --failover"]}
 
 
 def _with_spare_of(move: PreparedMove, options: DeviceOptions) -> DeviceOptions:
@@ -241,6 +246,17 @@ def _await_ready(peer: DevicePeer, plan: FilePlan, added: AddedDevice) -> list[P
         reason = error.problem.message
     message = f"{name} may not have set up forwarding and DNS for the device yet: {reason}"
     return [problem_row(Problem("device-not-ready", message, f"see `smeg-cli status` on {name}"))]
+
+
+def _internet_denial(
+    ask: Ask, mesh: str, plan: FilePlan, added: AddedDevice, checked: CheckedNewcomer
+) -> list[ProblemRow]:
+    """A warning if the file routes the internet, and the access rules deny it."""
+    gets_internet_by_reach = checked["uses_exit"]  # The reach is signed only after the file is delivered.
+    if not plan.uses_exit or gets_internet_by_reach:
+        return []
+    denial = denial_of_internet(ask, mesh, added["name"], added["address"], is_guest=plan.is_guest)
+    return [problem_row(denial)] if denial else []
 
 
 def _add_destinations(
@@ -458,6 +474,8 @@ def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) ->
         "destinations": [],
         "changed": True,
     }
+    if "ends" in added:
+        files["ends"] = added["ends"]
     if "delivered" in added:
         files["delivered"] = added["delivered"]
     if spare := added.get("spare", plan.device.get("spare")):

@@ -1,6 +1,7 @@
 """Finds and ends all access of one person: her members, devices, tokens, admin roles and reach."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import NamedTuple, TypedDict
 
 from smeg.client.token_list import fetch_tokens
@@ -168,10 +169,6 @@ def end_access(
         message = f"nothing was changed, because this person now also has {abridged(added)}"
         raise LocalError("owner-changed", message, _CONFIRM_AGAIN)
 
-    failures = []
-    replies: list[Delivered] = []
-    ended_reach = []
-    has_ended_name = False
     rules = []
     unread_rules = []
     try:
@@ -179,59 +176,66 @@ def end_access(
     except LocalError as error:  # This must not prevent the evictions.
         unread_rules.append(problem_row(error.problem))
 
+    failures: list[ProblemRow] = []
     # This is the first change, because nothing would show an interrupted run that it is missing.
-    if access.id.startswith(NAMED):
-        try:
-            has_ended_name = ask(END_OWNER({"mesh": mesh, "owner": access.id}))["changed"]
-        except LocalError as error:
-            failures.append(failure_row("the name", error))
-
-    held: list[OwnedMachine | OwnedToken] = [*access.machines, *access.tokens]
-    if access.reach is not None or any(GUEST in each["tags"] for each in held):
-        try:
-            replies.append(ask(END_REACH({"mesh": mesh, "owner": access.id})))
-            ended_reach = access.reach["reach"] if access.reach else []
-        except LocalError as error:
-            failures.append(failure_row("the reach", error))
+    has_ended_name = _end_name(ask, mesh, access, failures)
+    ending = _end_reach(ask, mesh, access, failures)
+    ended_reach = access.reach["reach"] if ending and access.reach else []
 
     cancelled = []
     for token in access.tokens:
-        try:
+        with recording_failure(failures, f"the token {token['id']}"):
             cancelled.append(ask(CANCEL_TOKEN({"mesh": mesh, "token": token["id"]})))
-        except LocalError as error:
-            failures.append(failure_row(f"the token {token['id']}", error))
 
-    listed = ask(OWNED_MACHINES({"mesh": mesh, "owner": access.id, "departed": True}))["machines"]
-    if shown is not None:
-        for name in _not_shown({each["id"]: each["name"] for each in listed}, shown):
-            message = f"{name} stays, because it was not in the confirmed list"
-            failures.append(problem_row(Problem("owner-changed", message, _CONFIRM_AGAIN)))
-        listed = [each for each in listed if each["id"] in shown]
-    machines = {each["id"]: each for each in (*access.machines, *listed)}
-    result = evict_machines(ask, mesh, list(machines.values()), reason)
+    result = evict_machines(ask, mesh, _machines_to_evict(ask, mesh, access, shown, failures), reason)
 
     removed = []
     for admin, name in _remaining_roles(ask, mesh, access):
-        try:
+        with recording_failure(failures, f"the admin role of {name}"):
             removed.append(_remove_role(ask, mesh, admin, name))
-        except LocalError as error:
-            failures.append(failure_row(f"the admin role of {name}", error))
+
     result["failures"] += failures
     result["warnings"] += map(problem_row, _remaining_tokens(ask, mesh))
-
-    result["warnings"] += unread_rules
-    result["warnings"] += map(problem_row, remaining_rules(rules))
-
-    changed = result["changed"] or has_ended_name or bool(cancelled or removed or ended_reach)
+    result["warnings"] += [*unread_rules, *map(problem_row, remaining_rules(rules))]
     return {
         **result,
         "cancelled_tokens": [each["id"] for each in cancelled],
         "removed_admins": removed,
         "ended_reach": ended_reach,
         "rules": rules,
-        "changed": changed,
-        **joint_delivery(*replies, *cancelled, *result["evictions"], *removed),
+        "changed": result["changed"] or has_ended_name or bool(cancelled or removed or ended_reach),
+        **joint_delivery(*ending, *cancelled, *result["evictions"], *removed),
     }
+
+
+def _end_name(ask: Ask, mesh: str, access: OwnerAccess, failures: list[ProblemRow]) -> bool:
+    """Make the next owner of this name another person. Returns whether that was a change."""
+    if access.id.startswith(NAMED):
+        with recording_failure(failures, "the name"):
+            return ask(END_OWNER({"mesh": mesh, "owner": access.id}))["changed"]
+    return False
+
+
+def _end_reach(ask: Ask, mesh: str, access: OwnerAccess, failures: list[ProblemRow]) -> list[Delivered]:
+    """The daemon's reply, if the person is a guest and her reach has ended."""
+    held: list[OwnedMachine | OwnedToken] = [*access.machines, *access.tokens]
+    if access.reach is not None or any(GUEST in each["tags"] for each in held):
+        with recording_failure(failures, "the reach"):
+            return [ask(END_REACH({"mesh": mesh, "owner": access.id}))]
+    return []
+
+
+def _machines_to_evict(
+    ask: Ask, mesh: str, access: OwnerAccess, shown: Collection[str] | None, failures: list[ProblemRow]
+) -> list[OwnedMachine]:
+    """Lists the machines again, because one may have joined before its token was cancelled."""
+    listed = ask(OWNED_MACHINES({"mesh": mesh, "owner": access.id, "departed": True}))["machines"]
+    if shown is not None:
+        for name in _not_shown({each["id"]: each["name"] for each in listed}, shown):
+            message = f"{name} stays, because it was not in the confirmed list"
+            failures.append(problem_row(Problem("owner-changed", message, _CONFIRM_AGAIN)))
+        listed = [each for each in listed if each["id"] in shown]
+    return list({each["id"]: each for each in (*access.machines, *listed)}.values())
 
 
 def _remaining_roles(ask: Ask, mesh: str, access: OwnerAccess) -> Iterator[tuple[AdminRow, str]]:
@@ -259,23 +263,26 @@ def _remaining_tokens(ask: Ask, mesh: str) -> Iterator[Problem]:
         yield Problem("token-still-valid", f"tokens without an owner stay valid{known}", hint)
 
 
-def failure_row(subject: str, error: LocalError) -> ProblemRow:
-    if error.problem.code == "not-an-admin":
-        raise error
-    return problem_row(replace(error.problem, message=f"{subject}: {error.problem.message}"))
+@contextmanager
+def recording_failure(failures: list[ProblemRow], subject: str) -> Iterator[None]:
+    """Add the block's `LocalError` to `failures`, so that the next steps still run. A non-admin would fail them all."""
+    try:
+        yield
+    except LocalError as error:
+        if error.problem.code == "not-an-admin":
+            raise
+        failures.append(problem_row(replace(error.problem, message=f"{subject}: {error.problem.message}")))
 
 
 def evict_machines(ask: Ask, mesh: str, machines: Sequence[OwnedMachine], reason: str) -> EvictedMachines:
     """A failure does not spare the other machines. Devices go first, because their peer may be among the members."""
     evictions = []
-    failures = []
+    failures: list[ProblemRow] = []
     warnings = []
     for machine in sorted(machines, key=lambda each: not each["device"]):
-        try:
-            with suppress_codes("unknown-node"):  # An earlier eviction has removed it, too.
-                evictions.append(ask(EVICT({"mesh": mesh, "node": machine["id"], "reason": reason})))
-        except LocalError as error:
-            failures.append(failure_row(machine["name"], error))
+        # A machine is unknown if an earlier eviction has removed it, too.
+        with recording_failure(failures, machine["name"]), suppress_codes("unknown-node"):
+            evictions.append(ask(EVICT({"mesh": mesh, "node": machine["id"], "reason": reason})))
 
     if any(machine["owner_id"].startswith(SIGNED_IN) for machine in machines):
         message = "this person can join again while the provider and the sign-on policy accept them"

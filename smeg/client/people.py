@@ -5,7 +5,7 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import TypedDict
 
-from smeg.client.owners import OwnerAccess, access_of, failure_row, list_owned
+from smeg.client.owners import OwnerAccess, access_of, list_owned, recording_failure
 from smeg.commands.admins import GRANT, GrantRequest
 from smeg.commands.declaration import Ask
 from smeg.commands.owners import (
@@ -19,7 +19,7 @@ from smeg.commands.owners import (
     RevokeReachRequest,
 )
 from smeg.commands.values import Changed, ProblemRow, problem_row
-from smeg.errors import LocalError, Problem
+from smeg.errors import Problem
 from smeg.model.membership.access_state import State
 from smeg.model.settings.owners import GUEST, SIGNED_IN, ordinary_tags, unique_name, without_owner
 
@@ -152,11 +152,8 @@ def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int, *, from_
             result["unchanged"].append(machine)
             continue
         request = GrantRequest(mesh=mesh, node=machine["id"], lasts=seconds, extend=True, by_owner=True)
-        try:
+        with recording_failure(result["failures"], machine["name"]):
             granted = ask(GRANT(request))
-        except LocalError as error:
-            result["failures"].append(failure_row(machine["name"], error))
-        else:
             group = result["extended"] if granted["changed"] else result["unchanged"]
             group.append({**machine, "ends": granted["ends"]})
             result["warnings"] += [each for each in granted["warnings"] if each not in result["warnings"]]
