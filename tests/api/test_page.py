@@ -530,8 +530,18 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         press(page, "Remove all rules")
         page.get_by_role("dialog").wait_for()
         assert rules() is not None
-        press(page, "Remove all rules")
+        # A poll sees the removal before its answer arrives.
+        held = []
+        page.route(
+            "**/rules", lambda route: held.append(route) if route.request.method == "DELETE" else route.fallback()
+        )
+        with page.expect_request(lambda request: request.method == "DELETE"):
+            press(page, "Remove all rules")
+        page.get_by_role("dialog").wait_for()  # Playwright calls the handler only during one of its own calls.
+        answer = held[0].fetch()
         page.get_by_text("No rules. All traffic between members is allowed").wait_for()
+        held[0].fulfill(response=answer)
+        page.get_by_role("dialog").wait_for(state="hidden")
         assert rules() is None
         assert "from: cy, to: ada" in rules_text(page).input_value(), "they can be applied again"
         assert "# version: 7" in rules_text(page).input_value()

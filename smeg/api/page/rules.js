@@ -246,10 +246,11 @@ class Rules {
   async remove() {
     const found = await this.client.get(`${this.path}/preview?change=remove`);
     this.#askToAllowAll("", "Remove all rules", found, async () => {
+      const text = bare(this.editor.value); // a poll may replace it before the answer arrives
       const removed = await this.client.request("DELETE", this.path);
       close();
       // The text stays in the field, so that the rules can be applied again.
-      this.editor.value = `${bare(this.editor.value)}\n# version: ${removed.version}\n`;
+      this.editor.value = `${text}\n# version: ${removed.version}\n`;
       this.draft = this.editor.value;
       await this.#changed(removed);
     });
@@ -331,7 +332,8 @@ class Rules {
     const before = this.present;
     if (found.highest < before.highest) return; // a newer answer came first
     this.present = found;
-    if (isSame(this.editor.value, textOf(found)) && !found.trial_until) this.draft = null;
+    const isSettled = found.highest >= this.base && !found.trial_until; // an answer can lag behind a change
+    if (isSettled && isSame(this.editor.value, textOf(found))) this.draft = null;
     if (this.draft === null) this.editor.value = textOf(found);
     if (!isSame(textOf(found), textOf(before))) {
       // The preview was a comparison with the previous rules.
