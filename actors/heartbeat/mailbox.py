@@ -17,6 +17,7 @@ type Inbox = (
     | m.SleptOrMoved
     | Annotated[m.Received, m.Channel.HEARTBEAT]
     | Direct[m.Restarting]
+    | Direct[m.StoppedForGood]
     | Direct[m.Tick]
 )
 type Outbox = (

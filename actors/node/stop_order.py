@@ -70,8 +70,9 @@ class StagedStop:
     def _stop(self, kinds: tuple[ActorKind, ...], deadline: float) -> None:
         """Idempotent, because the supervisor sends nothing to an actor that is already stopping."""
         for kind, mesh in self._slots(kinds):
-            if kind is ActorKind.HEARTBEAT and self.leftovers is not m.Leftovers.NOTHING:
-                self._supervisor.tell((kind, mesh), m.Restarting())
+            if kind is ActorKind.HEARTBEAT:
+                is_for_good = self.leftovers is m.Leftovers.NOTHING
+                self._supervisor.tell((kind, mesh), m.StoppedForGood() if is_for_good else m.Restarting())
         if self._should_release(kinds):
             self._supervisor.release(self._slots(kinds))
             if ActorKind.WIREGUARD_DEVICE in kinds:

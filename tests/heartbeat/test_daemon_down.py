@@ -231,6 +231,24 @@ def test_a_member_stays_beyond_30_s_only_while_it_answers_through_its_tunnel(
     assert bench.run(5.0, bench.agree)
 
 
+@pytest.mark.slow_variations
+@pytest.mark.parametrize(("peers", "grace"), [(2, 120.0), (4, 600.0), *long_cases((12, 120.0))])
+def test_a_peer_that_announces_its_stop_is_pruned_within_seconds_and_its_next_restart_has_the_grace(peers, grace):
+    bench = Bench(members(peers, 2), DetectionConfig(HB, restart_grace=grace))
+    bench.run(12.0)
+    victim = bench.known.rings.peers[0]
+    bench.deliver(victim, m.StoppedForGood())
+    bench.refuse(victim)
+    assert pruned_by(bench, victim, 7) == {True}
+
+    bench.start(victim)
+    assert bench.run(5.0, bench.agree)
+    bench.run(3.0)
+    bench.deliver(victim, m.Restarting())
+    bench.refuse(victim)
+    assert pruned_by(bench, victim, 15) == {False}
+
+
 def test_new_observers_ping_a_member_whose_observers_have_failed() -> None:
     bench, victim = stopped_member("clients", 5)
     bench.run(2.0)

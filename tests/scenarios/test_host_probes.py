@@ -44,10 +44,8 @@ def test_a_host_that_keeps_its_interface_has_the_whole_restart_grace(fault: a.Ac
 
 
 @every_kind_of_tunnel
-def test_a_stopped_daemon_removes_its_interface_and_is_pruned_after_30_s(tunnels: str) -> None:
-    stage = mesh_after(a.Stop(()), tunnels)
-    assert state_after(stage, 25) == "daemon-down"
-    assert state_after(stage, 10) == "pruned"
+def test_a_stopped_daemon_removes_its_interface_and_is_pruned_within_seconds(tunnels: str) -> None:
+    assert state_after(mesh_after(a.Stop(()), tunnels), 7) == "pruned"
 
 
 @every_kind_of_tunnel
