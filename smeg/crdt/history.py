@@ -114,8 +114,10 @@ def _admin_entry(store: DocumentStore, document: AdminDocument) -> HistoryEntry 
             if admin is None:
                 return None
             event = HistoryEvent.ADMIN_ADDED if document.appoints else HistoryEvent.ADMIN_REMOVED
+            # Unlike other void documents, a void removal stays in the replica.
+            detail = "" if store.roster.admins.is_in_force(document.by, document.hash) else "void"
             # An undated document gets the time of the admin's certificate.
-            return entry(what=event, about=admin.key, at=document.at or admin.serial)
+            return entry(what=event, about=admin.key, at=document.at or admin.serial, detail=detail)
         case InviteRevocation():
             invite = store.chain.invitation(document.invite)
             detail = "it had expired" if invite is not None and is_expiry(document, invite) else ""

@@ -126,8 +126,11 @@ def test_what_was_rightly_removed_stays_out():
     returning = {row["name"]: row["kind"] for row in world.preview()["returning"]}
     expected = {f"{name}.host2": "device" for name in (*devices, "phone")}
     assert returning == {**expected, contractor.name: "member", deputy.name: "admin"}
+    assert "admin-removed" in [row["what"] for row in world.preview()["undone"]]
     assert world.refusal()["code"] == "readmit-needed"
     world.recover("--readmit", "phone")
+    removals = (row for row in web.shows("history")["entries"] if row["what"] == "admin-removed")
+    assert [row["detail"] for row in removals if row["by"] == laptop.name] == ["void"]
 
     assert [name for name, address in devices.items() if web.ports_for(address) is not None] == []
     assert web.ports_for(world.phone) is not None
