@@ -6,7 +6,7 @@ Previews show the warnings too, so each message has to be true before and after 
 from collections.abc import Iterator
 
 from actors.mesh.directory import MemberDirectory
-from smeg.acl.bindings import Binding, Use, bindings
+from smeg.acl.bindings import Binding, Holders, Use, bindings
 from smeg.commands.values import ProblemRow, problem_row
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import wireguard_text
@@ -22,7 +22,7 @@ def stale_device_warnings(directory: MemberDirectory, device: Device) -> list[Pr
         if each.holder != wireguard_text(device.wireguard):
             continue
         if each.use is Use.REACH:
-            found.append(stale_reach(mesh, each, device.name))
+            found.append(stale_reach(directory, each, device.name))
         else:
             hint = f"remove it with `smeg-cli rules edit {mesh}`"
             found.append(stale_rules(each.name, hint))
@@ -52,8 +52,11 @@ def stale_rules(names: str, hint: str) -> Problem:
     return Problem("stale-rules", f"the access rules refer to {names}, and do not apply to a replacement", hint)
 
 
-def stale_reach(mesh: str, binding: Binding, name: str) -> Problem:
+def stale_reach(directory: MemberDirectory, binding: Binding, name: str) -> Problem:
     person = name_in(binding.subject)
     message = f"the reach of {person} has {name}, and does not apply to a replacement"
-    revoke = f"`smeg-cli revoke {mesh} --owner {person} --reach {binding.name}`"
-    return Problem("stale-reach", message, f"remove it with {revoke}; `smeg-cli grant` adds a replacement")
+    items = (each for each in directory.facts.settings.reaches[binding.subject] if each.name == binding.name)
+    whose = f"{directory.mesh_name} --owner {person}"
+    revoke = f"`smeg-cli revoke {whose} --reach {binding.name}`"
+    grant = f"`smeg-cli grant {whose} --reach {' --reach '.join(Holders(directory.inventory).reach_texts(items))}`"
+    return Problem("stale-reach", message, f"remove it with {revoke}; once a replacement has joined, run {grant}")

@@ -44,6 +44,7 @@ def test_evict_and_the_status_of_the_rules_name_all_that_was_bound_to_a_machine(
     assert states(admin) == {("rules", "host2"): "renamed", ("rules", "user:alex"): "unused"}
     warnings = admin.does("evict", "archive", "--yes")["warnings"]
     assert [each["code"] for each in warnings] == ["stale-rules", "stale-reach", "stale-name", "stale-name"]
+    assert warnings[1]["hint"].endswith("--owner priya --reach archive:80`")
     assert [use for (use, _), state in states(admin).items() if state == "gone"] == [
         "rules",
         "reach",
@@ -106,3 +107,17 @@ def test_a_person_whose_last_machine_was_evicted_can_still_be_evicted(office):
     phone = admin.does("device", "add", "tablet", "--public-key", admin.new_key(), "--owner", "alex")["address"]
     assert admin.open_ports(phone, [2]) == set()
     assert admin.refuses("evict-owner", "alec", "--yes")["code"] == "unknown-owner"
+
+
+def test_why_says_that_the_rules_mean_an_earlier_device(office):
+    admin, _, _ = office
+    admin.does("device", "add", "tablet", "--public-key", admin.new_key())
+    admin.does("rules", "apply", "-", "--yes", input="allow: [{from: tablet, to: archive}]")
+
+    def notes():
+        return admin.dashboard.rules("demo", admin.runtime.wall()).why("tablet", "archive", "80")["notes"]
+
+    assert notes() == []
+    admin.does("device", "remove", "tablet")
+    admin.does("device", "add", "tablet", "--public-key", admin.new_key())
+    assert "--rebind tablet" in notes()[0]

@@ -105,7 +105,7 @@ class _StaleReferences:
 
     def reaches(self) -> Iterator[Problem]:
         bound = (each for each in self._bound if each.use is Use.REACH)
-        return (stale_reach(self._mesh, each, self._unambiguous(self._leaving[each.holder])) for each in bound)
+        return (stale_reach(self._directory, each, self._unambiguous(self._leaving[each.holder])) for each in bound)
 
     def tags(self) -> Iterator[Problem]:
         for old in self._removed.values():

@@ -84,3 +84,11 @@ def test_a_recovery_undoes_a_move():
     world.laptop.does("device", "renew", "phone", "--peer", world.nas.name)
     world.recover("--readmit", "all")
     world.assert_restored()
+
+
+@pytest.mark.slow
+def test_a_device_that_moves_to_its_spare_is_told_that_it_has_none(tmp_path):
+    world = Home(3)
+    world.laptop.does("device", "renew", "phone", "--spare", world.nas.name, "--output", str(tmp_path / "a.conf"))
+    moved = world.laptop.does("device", "renew", "phone", "--peer", world.nas.name)
+    assert "phone has no spare any more; see --failover" in moved["warnings"]

@@ -206,14 +206,14 @@ class ConnectionCheck:
         return f"nobody has {name} now"
 
     def _stale_binding_note(self, host: Entity) -> str:
-        """Signing binds the names in the rules to node ids. Explain if this member's name is bound to an older node."""
+        """Signing binds the names in the rules to keys. Explain if this machine's name is bound to an older one."""
         ids = self._signed.names.get(host.name, ())
-        if host.kind is not Kind.MEMBER or not ids or host.id in ids:
+        if host.kind not in (Kind.MEMBER, Kind.DEVICE) or not ids or host.id in ids:
             return ""
         old = next((each for each in self._access.entities if each.id in ids), None)
         commands = [command_to_rebind(self._mesh_name, [host.name])]
         if old is not None:
-            if old.name != host.name or not self._is_offline(old):
+            if old.kind is not Kind.MEMBER or old.name != host.name or not self._is_offline(old):
                 return ""
             commands.insert(0, f"smeg-cli forget {self._mesh_name} {host.name}")
         run = " and then ".join(f"`{each}`" for each in commands)
