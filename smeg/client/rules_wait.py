@@ -14,6 +14,7 @@ from smeg.commands.rules import (
 from smeg.commands.values import problem_row
 from smeg.edges.system.commands import find_program
 from smeg.errors import LocalError, Problem
+from smeg.problems.daemon import DOCUMENTS_LOST
 
 LOAD_TIMEOUT_SECONDS = 20.0
 """In a mesh of thousands of members, loading the nftables table takes several seconds."""
@@ -27,7 +28,11 @@ _SEE_STATUS = "see `smeg-cli rules status`"
 def await_enforcement(ask: Ask, mesh: str, applied: AppliedRules, trial: int | None = None) -> AppliedRules:
     """Wait until this host and the online members enforce a change, which may be on `trial` for so many seconds.
     Returns `applied`, with the `problem` or the `warning` that names those that do not. Raises `LocalError`."""
-    if problem := _await_own_table(ask, mesh, applied["version"]):
+    problem = _await_own_table(ask, mesh, applied["version"])
+    if problem and problem.code == DOCUMENTS_LOST.code:
+        message = f"this node denies all connections until it has its lost documents, or `smeg-cli accept-loss {mesh}`"
+        return {**applied, "warning": problem_row(Problem(NOT_ENFORCED, message, "see `smeg-cli status`"))}
+    if problem:
         return {**applied, "problem": problem_row(problem)}
     if applied.get("delivered") is False:
         return applied  # No member has the change.
@@ -53,7 +58,14 @@ def await_enforcement(ask: Ask, mesh: str, applied: AppliedRules, trial: int | N
 def _await_own_table(ask: Ask, mesh: str, version: int) -> Problem | None:
     """Wait until this host enforces `version` or later. Returns None, or why it does not."""
     for elapsed in poll_with_backoff(LOAD_TIMEOUT_SECONDS):
-        rules = ask(RULES_LOADED({"mesh": mesh}))
+        try:
+            rules = ask(RULES_LOADED({"mesh": mesh}))
+        except LocalError as error:
+            if error.problem.code != DOCUMENTS_LOST.code:
+                raise
+            if elapsed >= STALE_PROBLEM_SECONDS:
+                return error.problem
+            continue  # The new rules may replace all that was lost.
         if rules["highest"] < version:  # The highest signed version may not be in force.
             continue
         if rules["loaded"]:

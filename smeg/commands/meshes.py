@@ -182,7 +182,7 @@ class AcceptedLoss(Changed):
 ACCEPT_LOSS = Command(
     "accept-loss", InMesh, AcceptedLoss,
     "Continue without the documents that this node's database has lost. This node then refuses all older tokens, and "
-    "evicted machines can return.",
+    "evicted machines and admins can return.",
     actor="membership", effect="update", http=Http("POST /meshes/{mesh}/accept-loss"),
 )  # fmt: skip
 

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from smeg.commands.names import ADD_SERVICE_ADDRESS, LIST_NAMES
+from smeg.errors import Problem
 from tests.cli.commands import MADE, STATUS, run
 from tests.helpers.canned_daemon import CannedDaemon
 
@@ -33,6 +34,22 @@ def test_up_names_the_second_daemon_even_if_it_pauses_meanwhile(daemon: CannedDa
     done = run(daemon, "up", "--no-invite")
     assert done.exit_code == 1
     assert done.output.splitlines() == ["error: another daemon answers in home", "hint: stop the other"]
+
+
+@pytest.mark.parametrize("failure", ["name-taken", "daemon-stopping", "unknown-mesh"])
+def test_up_says_that_this_machine_was_replaced_while_its_mesh_is_still_ending(daemon, failure):
+    replaced = {"code": "replaced", "message": "another machine has taken its place", "hint": "join again"}
+    refusal = Problem(failure, "a consequence", "none")
+    daemon.answers |= {"new-mesh": refusal, "members": refusal}
+    daemon.answers["list-meshes"] = {"meshes": [] if failure == "name-taken" else [HOME]}
+
+    def status(_):
+        has_failed = any(each.name in ("new-mesh", "members") for each in daemon.asked)
+        return {**STATUS, "problems": [replaced] if has_failed else []}
+
+    daemon.answers["status"] = status
+    done = run(daemon, "up", "--no-invite")
+    assert (done.exit_code, done.stderr.splitlines()[0]) == (1, "error: another machine has taken its place")
 
 
 @pytest.mark.parametrize("state", ["joining", "starting", "restarting"])
@@ -94,6 +111,14 @@ def test_a_rollback_is_not_done_until_this_host_has_loaded_it(daemon: CannedDaem
     done = run(daemon, "rules", "undo", "home")
     assert done.exit_code == 3
     assert "done" not in done.output
+
+
+def test_rules_that_are_signed_while_documents_are_lost_are_no_error(daemon, monkeypatch):
+    monkeypatch.setattr("smeg.client.rules_wait.STALE_PROBLEM_SECONDS", 0.0)
+    daemon.answers |= {"rules-undo": {"version": 2}, "rules-loaded": Problem("documents-lost", "tags are lost", "")}
+    done = run(daemon, "rules", "undo", "home")
+    assert done.exit_code == 0
+    assert ("accept-loss home" in done.output, "in force" in done.output) == (True, False)
 
 
 def test_a_service_address_says_that_no_provider_has_reported(daemon: CannedDaemon) -> None:

@@ -70,7 +70,7 @@ def test_both_ways_on_work_as_status_names_them(world: World) -> None:
     *_, accepting = damage(server, f"rm -f {DATABASE}*")
     server.run(["smeg-cli", "rules", "apply", "-"], input=RULES)
     done = server.run(["sh", "-ec", accepting])
-    assert "evicted machines can return" in done.stdout + done.stderr
+    assert "evicted machines and admins can return" in done.stdout + done.stderr
     assert (filters(server), "documents-lost" in problems(server)) == ("8080", False)
     assert "has lost its database since this token was created" in join(cancelled["token"])
     assert join(cli(server, "invite")["token"]) == ""

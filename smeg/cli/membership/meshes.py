@@ -118,8 +118,8 @@ def _has_exit_elsewhere(exits: ExitList, left: LeftMesh) -> bool:
 def accept_loss(settings: CliSettings, mesh: str) -> None:
     """Continue without the data that a damaged database has lost.
 
-    This node then refuses all older tokens, and evicted machines can return. Apply lost access rules again first, or
-    all ports will be open.
+    This node then refuses all older tokens, evicted machines and admins can return, and guests can lose their limits.
+    Apply lost access rules again first, or all ports will be open.
     """
     settings.show(settings.ask(ACCEPT_LOSS({"mesh": mesh})), _show_accepted)
 
@@ -130,7 +130,8 @@ def _show_accepted(result: AcceptedLoss) -> None:
         return
     report("done", f"this node continues without the lost documents ({result['lost']})")
     report("note", "it refuses all tokens that were created until now; other members may still accept them")
-    report("warning", "evicted machines can return: check `smeg-cli members`, and evict them again")
+    report("warning", "evicted machines and admins can return: check `smeg-cli members` and `smeg-cli admin list`")
+    report("warning", "owners, tags and expiries may be gone, also those of guests: check `smeg-cli owners`")
     if result["has_rules"]:
         report("hint", "check the access rules with `smeg-cli rules show`")
     else:

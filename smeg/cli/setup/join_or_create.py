@@ -6,8 +6,8 @@ has the primary address of that machine, and may have a second one for machines 
 
 import os
 import time
-from collections.abc import Callable, Collection, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any, Literal, NamedTuple, NotRequired
 
@@ -28,7 +28,7 @@ from smeg.commands.node import STATUS
 from smeg.commands.values import InMesh, MeshName
 from smeg.config.variables import TOKEN_VARIABLE
 from smeg.documents.tokens import read_token
-from smeg.errors import LocalError, SmegError
+from smeg.errors import LocalError, SmegError, suppress_codes
 from smeg.problems.daemon import MESH_DAMAGED, MESH_FORMAT_TOO_NEW, STORE_FAILED
 from smeg.problems.members import AUTO_JOIN_DISABLED, NOT_JOINED
 from smeg.util.replacing import replace
@@ -37,6 +37,8 @@ DEFAULT_MESH = "home"
 _CONTACT_TIMEOUT_SECONDS = 10.0
 """How long a daemon that has just started may take to hear from a member."""
 _RETRY_INTERVAL_SECONDS = 1.0
+_RESTART_TIMEOUT_SECONDS = 10.0
+_RESTART_CODES = ("daemon-not-running", "daemon-stopping", "not-ready")
 
 
 class MeshSetup(JoinedMesh):
@@ -225,6 +227,20 @@ def check_not_evicted(settings: CliSettings) -> None:
     if evicted := eviction_problem(settings):
         hint = f"{evicted['hint']}; or create a mesh of your own with `smeg-cli up --mesh NAME`"
         raise LocalError("evicted", evicted["message"], hint)
+
+
+@contextmanager
+def explaining_loss_of_mesh(settings: CliSettings, further_codes: Collection[str] = ()) -> Iterator[None]:
+    """A daemon that has just started may learn at any moment that it was evicted or replaced. It then drops the mesh,
+    and may restart with new keys. This raises that cause in place of the errors that it brings about."""
+    try:
+        yield
+    except LocalError as error:
+        if error.problem.code in ("unknown-mesh", *_RESTART_CODES, *further_codes):
+            for _ in poll_for(_RESTART_TIMEOUT_SECONDS):
+                with suppress_codes(*_RESTART_CODES):
+                    check_not_evicted(settings)
+        raise
 
 
 def _check_no_damaged_mesh(settings: CliSettings) -> None:

@@ -29,7 +29,7 @@ from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.setup.daemon_options import set_ipv4_address, start_daemon
 from smeg.cli.setup.ipv4_wait import ChosenAddress, await_address
-from smeg.cli.setup.join_or_create import DEFAULT_MESH, MeshSetup, check_not_evicted, find_or_create_mesh, join
+from smeg.cli.setup.join_or_create import DEFAULT_MESH, MeshSetup, explaining_loss_of_mesh, find_or_create_mesh, join
 from smeg.cli.setup.local_ports import LocalPorts, await_local_ports, postpone_forwards, save_forwards, show_local_ports
 from smeg.cli.setup.mesh_wait import await_active_meshes
 from smeg.cli.setup.recovery_offer import offer_recovery_code
@@ -183,43 +183,42 @@ def up(
         membership = join_by_sign_in(settings, url, deadline)
     elif code_or_token is None:
         mesh_name = None if mesh is None else label_or_text(mesh)
-        membership = find_or_create_mesh(settings, mesh_name, deadline)
+        # A mesh that is being dropped is no longer listed, but still has its name.
+        with explaining_loss_of_mesh(settings, further_codes=["name-taken"]):
+            membership = find_or_create_mesh(settings, mesh_name, deadline)
     else:
         membership = join(settings, code_or_token, deadline)
-    mesh_id = membership["mesh"]["id"]
-    invited, has_new_domain = accept_invited_domains(settings.ask, mesh_id, domains)
-    service["changed"] |= has_new_domain
-    report_invited_domains(membership["mesh"]["name"], invited)  # At once, because a later step may fail.
 
-    ipv4_fields: ChosenAddress = {}
-    if ipv4_address is not None:
-        service["changed"] |= set_ipv4_address(settings, membership["mesh"], is_mesh_explicit, ipv4_address)
-        ipv4_fields = await_address(settings, mesh_id, ipv4_address)
+    with explaining_loss_of_mesh(settings):
+        mesh_id = membership["mesh"]["id"]
+        invited, has_new_domain = accept_invited_domains(settings.ask, mesh_id, domains)
+        service["changed"] |= has_new_domain
+        report_invited_domains(membership["mesh"]["name"], invited)  # At once, because a later step may fail.
 
-    has_joined = membership.get("did") == "joined"
-    try:
+        ipv4_fields: ChosenAddress = {}
+        if ipv4_address is not None:
+            service["changed"] |= set_ipv4_address(settings, membership["mesh"], is_mesh_explicit, ipv4_address)
+            ipv4_fields = await_address(settings, mesh_id, ipv4_address)
+
+        has_joined = membership.get("did") == "joined"
         rules_problem = await_missing_nftables(settings.ask, mesh_id)
         skips_pings = no_ping or rules_problem is not None
         reached, silent = ({}, {}) if skips_pings else ping_members(settings, mesh_id, has_joined, deadline)
-    except LocalError as error:
-        if error.problem.code == "unknown-mesh":
-            check_not_evicted(settings)
-        raise
-    # A daemon that has just started pauses only once it hears of a second daemon with its keys.
-    await_active_meshes(settings.ask, mesh_id)
-    is_isolated = rules_problem is not None or (bool(silent) and not reached)
-    if code_or_token is not None and not is_isolated:
-        remove_cached_token(code_or_token)
+        # A daemon that has just started pauses only once it hears of a second daemon with its keys.
+        await_active_meshes(settings.ask, mesh_id)
+        is_isolated = rules_problem is not None or (bool(silent) and not reached)
+        if code_or_token is not None and not is_isolated:
+            remove_cached_token(code_or_token)
 
-    if ipv4_address is None:
-        ipv4_fields = {"ipv4": own_ipv4(settings.ask, membership)}
-    if forwards is not None:
-        service["changed"] |= save_forwards(settings, membership["mesh"]["name"], forwards)
-    setup: _Setup = {**membership, **service, **ipv4_fields, **invited, **await_local_ports(settings)}
-    setup["changed"] |= not membership.get("already")
+        if ipv4_address is None:
+            ipv4_fields = {"ipv4": own_ipv4(settings.ask, membership)}
+        if forwards is not None:
+            service["changed"] |= save_forwards(settings, membership["mesh"]["name"], forwards)
+        setup: _Setup = {**membership, **service, **ipv4_fields, **invited, **await_local_ports(settings)}
+        setup["changed"] |= not membership.get("already")
 
-    wants_invite = not (no_invite or was_down or url)
-    result = _collect_result(settings, setup, reached, silent, wants_invite, is_isolated)
+        wants_invite = not (no_invite or was_down or url)
+        result = _collect_result(settings, setup, reached, silent, wants_invite, is_isolated)
     if rules_problem is not None and all(each["code"] != rules_problem.code for each in result["problems"]):
         result["problems"].append(problem_row(rules_problem))  # `status` does not list a wait that has timed out.
     settings.show(result, lambda _: _show_result(result, wants_invite, settings.ask))

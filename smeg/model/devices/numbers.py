@@ -80,7 +80,7 @@ def why_without_ipv4(network: IPv4Network, device: Device) -> str:
     if address is None:
         return ""
     if address in network:
-        return f"its IPv4 address {address} belongs to another device"
+        return f"its IPv4 address {address} is no longer assigned to it"
     return f"its IPv4 address {address} is not in the mesh's current network {network}"
 
 
