@@ -267,7 +267,7 @@ def test_a_server_that_is_known_only_by_a_private_address_is_given_a_public_one(
 def test_a_server_that_has_left_the_mesh_unheard_is_told_from_one_that_is_off(home: Home) -> None:
     home.join()
     with firewall(home.router, "forward", "drop"):
-        sh(home.server, "smeg-cli leave-mesh home --yes; test $? = 3")
+        sh(home.server, "smeg-cli leave-mesh home --yes", status=3)
         home.hint_for(f"server at {SERVER}:51800 (no answer)")
     hint = home.hint_for(f"server at {SERVER}:51800 (connected, but nothing arrives)")
     sh(home.laptop, command_in(hint, "smeg-cli leave-mesh"))

@@ -41,6 +41,7 @@ def town():
             plug(world, host, f"{address}/24")
         sh(box, f"ip address add {PUBLIC}/32 dev eth0; sysctl -qw net.ipv4.ip_forward=1")
         box.run(["nft", "-f", "-"], input=FORWARDING)
+        sh(box, "ip link set eth0 gso_max_segs 1")  # A veth passes a batch whole, which would count as too large.
         box.start([*DNSMASQ.split(), f"--host-record=nas.lan,{NAS}", f"--host-record=www.test,{SITE}", "--local=/#/"])
         own_resolvers(pi.host, ROUTER)
         sh(pi.host, f"echo search lan >> resolv.conf; ip route add {phone.nat.outside} via {ROUTER}")
