@@ -16,7 +16,7 @@ class RecoverRequest(InMesh):
     """The name or id of the admin."""
     since: NotRequired[Annotated[int, Constraints("duration", low=1, high=JOURNAL_SECONDS)]]
     """Undo what it has done in this period, counted back from now. Without this and `time`, nothing is undone."""
-    time: NotRequired[int]
+    time: NotRequired[Annotated[int, Constraints(low=0)]]
     """Instead of `since`: the `time` of the preview."""
     force: NotRequired[bool]
     """Proceed although this node was cut off at that time."""
