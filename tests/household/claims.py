@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterable, Set
 from typing import NamedTuple
 
+from smeg.model.routes.withheld_offers import NOT_CHECKED
 from tests.household.situation import MEMBERS, NEEDED, Situation
 
 _ALWAYS_TRUE = ("admin-key-only-here", "no-ml-kem", "overloaded", "slow-relay", "tables-not-held")
@@ -52,6 +53,12 @@ def is_true(finding: Finding, machine: str, missed: Set[str], just_started: Set[
             return bool(named) and named <= missed and all(map(situation.is_connected, (machine, *named)))
         case code:
             return code in _ALWAYS_TRUE
+
+
+def is_true_after_outage(finding: Finding, returned: Set[str]) -> bool:
+    """A subnet router is a last resort for some seconds after its outage. `returned` had one not long ago."""
+    is_on_probation = finding.code == "subnet-router-impaired" and NOT_CHECKED in finding.message
+    return is_on_probation and bool(finding.members & returned)
 
 
 def is_true_of_doctor(finding: Finding, machine: str, missed: Set[str], situation: Situation) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import NamedTuple
 
-from tests.household.claims import Cause, Finding, cause, is_named, is_true, is_true_of_doctor
+from tests.household.claims import Cause, Finding, cause, is_named, is_true, is_true_after_outage, is_true_of_doctor
 from tests.household.situation import MEMBERS, Situation
 
 LIMIT = 30.0
@@ -118,11 +118,19 @@ class Judge:
             and (not self._last.works[machine, member] or self._working_since.get((machine, member), -inf) > since)
         }
 
+    def _returned(self, machine: str) -> set[str]:
+        """The members that have started within the time limit, or that the machine has missed in that time."""
+        started = {member for member, seconds in self._last.uptimes.items() if seconds < self._limit}
+        return started | self._missed(machine, self._last.time - self._limit)
+
     def _false_words(self) -> Iterator[Wrong]:
         just_started = {member for member, seconds in self._last.uptimes.items() if seconds < self._grace}
         for machine, findings in self._last.said.items():
             missed = self._missed(machine, self._last.time - self._grace) | just_started - {machine}
+            returned = self._returned(machine)
             for finding in findings:
+                if is_true_after_outage(finding, returned):
+                    continue
                 if not is_true(finding, machine, missed, just_started, self._situation):
                     truth = f"no answer from {', '.join(sorted(missed))}" if missed else "all members answer"
                     yield Wrong("false word", machine, finding.code, f"{finding}; the truth: {truth}")
