@@ -256,7 +256,12 @@ def _mark_arriving(layout: Layout) -> Chains:
     # one, and not the later ones, which are for the way forward.
     sources = "saddr != @meshes" if layout.exit_families else "saddr @shared"
     returning = f"{only_ipv(6)} {sources} {_FROM_MESH} meta mark 0 meta mark set {RETURN_MARK:#x}"
-    yield "returning", "filter hook prerouting priority raw - 10", [returning]
+    # A host of a shared subnet may also reach this host's own address outside the mesh, and is answered that way.
+    around_mesh = f"{only_ipv(6)} saddr @shared {_FROM_OUTSIDE}"
+    direct = f"{around_mesh} meta mark 0 fib daddr type local meta mark set {_DIRECT}"
+    yield "returning", "filter hook prerouting priority raw - 10", [returning, direct]
+    unmark = f"{around_mesh} meta mark {_DIRECT} meta mark set 0"  # After NAT, it may have to enter a mesh.
+    yield "returned", "filter hook prerouting priority filter + 15", [unmark]
 
     rules = [
         f"daddr @shared {_REPLY_DIRECTLY}",  # A reply leaves the way its request came.
