@@ -64,7 +64,7 @@ def test_a_peer_of_a_large_mesh_takes_a_number_that_others_could_give_but_none_t
 def test_the_earlier_device_keeps_an_address(keys: tuple[bytes, bytes]) -> None:
     first, later = device(keys[0], NETWORK[NUMBER]), device(keys[1], NETWORK[NUMBER], added=101)
     assert holders((RIVAL, later), (PEER, first)) == {first: NETWORK[NUMBER]}
-    assert "another device" in why_without_ipv4(NETWORK, later)
+    assert "no longer assigned" in why_without_ipv4(NETWORK, later)
 
 
 def test_a_peer_cannot_take_an_address_outside_its_own_by_an_earlier_time() -> None:
