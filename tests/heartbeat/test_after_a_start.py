@@ -21,8 +21,11 @@ def path_events(stage: SimulatedTestbed, host: str) -> list[str]:
 
 @pytest.mark.parametrize("seed", [1, *long_cases(2, 3)])
 @pytest.mark.parametrize("peers", [2, 3])
-def test_the_tunnel_to_a_peer_that_was_stopped_is_direct_again_without_a_detour(peers: int, seed: int) -> None:
+@pytest.mark.parametrize("is_announced", [True, False])
+def test_the_tunnel_to_a_peer_that_was_stopped_is_direct_again_without_a_detour(monkeypatch, is_announced, peers, seed):
     """As in a reboot, the interface goes with the daemon, and the others find the tunnel silent meanwhile."""
+    if not is_announced:  # As by 2.0.0, or if the message is lost.
+        monkeypatch.setattr("actors.heartbeat.failure_detector.FailureDetector.announce_stop", lambda _: [])
     stage, pair = started_stage({"open": peers}, seed), [("open-1", "open-2")]
 
     def ping_for(seconds: float) -> None:
@@ -33,16 +36,15 @@ def test_the_tunnel_to_a_peer_that_was_stopped_is_direct_again_without_a_detour(
     ping_for(2)
     stage.hosts["open-2"].stop_daemon()
     ping_for(15)
-    assert stage.hosts["open-1"].members("demo")["open-2"] == "daemon-down"
+    assert stage.hosts["open-1"].members("demo")["open-2"] == ("pruned" if is_announced else "daemon-down")
     stage.hosts["open-2"].start_daemon()
     ping_for(2)
     assert stage.ping_pairs(pair)[0].arrived
     ping_for(10)
     assert path_events(stage, "open-2") == []
-    assert path_events(stage, "open-1") == [
-        "none: neither smeg-node on open-2 nor its tunnel answers",
-        "direct",
-    ]
+    silence, *later = path_events(stage, "open-1")
+    assert silence == "none: neither smeg-node on open-2 nor its tunnel answers"
+    assert later == ([] if is_announced else ["direct"])  # A member that is back after its pruning has no path event.
 
 
 def alive_according_to(stage: SimulatedTestbed, host: str) -> set[int]:
