@@ -102,12 +102,6 @@ class Tailnet:
         routes = (f"ip route replace {each} dev {INTERFACE} table 52" for each in allowed)
         sh(host, "\n".join([f"wg set {INTERFACE} {peer}", *routes]))
 
-    def forget_source(self, host: Host, other: Host) -> None:
-        """`wireguard-go` keeps sending from the address at which it was last reached, which a kill switch blocks.
-        Tailscale has its own sockets, and lets the routes choose."""
-        key = wireguard_text(x25519_public(Secret(_private_key(other))))
-        host.run(["wg", "set", INTERFACE, "peer", key, "endpoint", f"{self._endpoints[other]}:{_PORT}"])
-
     def unroute(self, host: Host, other: Host, *prefixes: str) -> None:
         sh(host, "\n".join(f"ip route delete {each} table 52" for each in prefixes))
         self.route(host, other)

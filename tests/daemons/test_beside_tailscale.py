@@ -3,7 +3,6 @@
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import partial
 
 import pytest
 
@@ -95,13 +94,8 @@ class Migration:
     def wait_for_tailnet(self) -> None:
         for other in (self.server.host, self.old):
             for own, address in zip(addresses(self.laptop.host), addresses(other), strict=True):
-                seen = partial(self._laptop_seen_by, other, address)
-                wait_for_value(f"the source that {address} sees of the laptop", seen, own, 30)
+                wait_until_seen_as(self.laptop.host, address, own)
                 wait_until_seen_as(other, own, address)
-
-    def _laptop_seen_by(self, other: Host, address: str) -> str | None:
-        self.tailnet.forget_source(self.laptop.host, other)
-        return seen_as(self.laptop.host, address)
 
     def wait_for_both(self) -> None:
         self.wait_for_mesh()
