@@ -197,14 +197,16 @@ def end_access(
     result["failures"] += failures
     result["warnings"] += map(problem_row, _remaining_tokens(ask, mesh))
     result["warnings"] += [*unread_rules, *map(problem_row, remaining_rules(rules))]
+    changed = result["changed"] or has_ended_name or bool(cancelled or removed or ended_reach)
+    delivery = joint_delivery(*ending, *cancelled, *result["evictions"], *removed)
     return {
         **result,
         "cancelled_tokens": [each["id"] for each in cancelled],
         "removed_admins": removed,
         "ended_reach": ended_reach,
         "rules": rules,
-        "changed": result["changed"] or has_ended_name or bool(cancelled or removed or ended_reach),
-        **joint_delivery(*ending, *cancelled, *result["evictions"], *removed),
+        "changed": changed,
+        **delivery,
     }
 
 

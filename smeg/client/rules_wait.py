@@ -30,7 +30,7 @@ def await_enforcement(ask: Ask, mesh: str, applied: AppliedRules, trial: int | N
     Returns `applied`, with the `problem` or the `warning` that names those that do not. Raises `LocalError`."""
     problem = _await_own_table(ask, mesh, applied["version"])
     if problem and problem.code == DOCUMENTS_LOST.code:
-        message = f"this node denies all connections until it has its lost documents, or `smeg-cli accept-loss {mesh}`"
+        message = f"this node has lost documents, and denies all connections; `smeg-cli accept-loss {mesh}` ends that"
         return {**applied, "warning": problem_row(Problem(NOT_ENFORCED, message, "see `smeg-cli status`"))}
     if problem:
         return {**applied, "problem": problem_row(problem)}

@@ -77,9 +77,7 @@ def recover(
         if result["undone"]:
             report("next", "repeat those of the undone changes that were your own")
         report("next", "`smeg-cli invite --code` joins your new machine, and `smeg-cli admin add NAME` promotes it")
-        report(
-            "next", "it gets none of the old one's tags and rules: use `grant --tag` and `rules apply --rebind NAME`"
-        )
+        report("next", "give it the old one's tags with `grant --tag`, and its rules with `rules apply --rebind NAME`")
 
 
 def _show_preview(preview: Recovered, err: bool = False) -> None:

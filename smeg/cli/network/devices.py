@@ -139,7 +139,8 @@ def renew(settings: CliSettings, peer: str | None, no_spare: bool, **values: Unp
     if no_spare:
         values["spare"] = ""  # This removes the spare peer.
     elif not has_spare and move is not None:
-        values["spare"] = None if move["failover"] else move["spare"] or None
+        has_second_file = move["spare"] and not move["failover"]
+        values["spare"] = move["spare"] if has_second_file else None
     elif not has_spare:
         own_peer, name = locate_device(settings.ask, values["mesh"], values["name"])
         current = own_peer.ask(PREPARE_DEVICE({"mesh": values["mesh"], "name": name, "renew": True}))
