@@ -5,7 +5,8 @@ It has no coordination server, DERP, NAT traversal or ACL, and does not use syst
 at `MAGIC_DNS` itself. Here the tailnet's last machine does, so queries take the same route into the interface.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 
 from scenarios.real.hosts import Host, Process
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
@@ -101,6 +102,17 @@ class Tailnet:
         peer = f"peer {key} endpoint {self._endpoints[other]}:{_PORT} allowed-ips {','.join(allowed)}"
         routes = (f"ip route replace {each} dev {INTERFACE} table 52" for each in allowed)
         sh(host, "\n".join([f"wg set {INTERFACE} {peer}", *routes]))
+
+    @contextmanager
+    def without_direct_datagrams(self, host: Host) -> Iterator[None]:
+        """`wireguard-go` answers from the address at which it was called, which a kill switch blocks, and starts no
+        handshake while the other end keeps calling. Tailscale has its own sockets, and lets the routes choose."""
+        rule = f"type filter hook prerouting priority raw; iifname eth0 udp dport {_PORT} drop"
+        host.run(["nft", f"table inet indirect {{ chain c {{ {rule}; }}; }}"])
+        try:
+            yield
+        finally:
+            host.run(["nft", "delete table inet indirect"])
 
     def unroute(self, host: Host, other: Host, *prefixes: str) -> None:
         sh(host, "\n".join(f"ip route delete {each} table 52" for each in prefixes))

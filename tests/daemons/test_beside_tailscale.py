@@ -1,6 +1,7 @@
 """The promises of docs/guides/from-tailscale.md for running both overlays, beside an imitation of Tailscale."""
 
 import signal
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -17,6 +18,23 @@ from tests.helpers.nodes import PATIENCE, Node, make_world, start_mesh, wait_for
 pytestmark = pytest.mark.slow
 OFFICE, PRINTER = "192.168.7.0/24", "192.168.7.20"
 SERVER_IN_OFFICE, OLD_IN_OFFICE = "192.168.7.1", "192.168.7.2"
+ECHO = """
+import socket
+with socket.socket(type=socket.SOCK_DGRAM) as echo:
+    echo.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, 0x80000)
+    echo.bind(("", 41642))
+    while True:
+        echo.sendto(*echo.recvfrom(1))
+"""
+"""Has a socket like Tailscale's: marked, not connected, and on an ephemeral port."""
+CALL = """
+import socket, sys
+with socket.socket(type=socket.SOCK_DGRAM) as caller:
+    caller.bind(("", 41642))
+    caller.settimeout(2)
+    caller.sendto(b"x", (sys.argv[1], 41642))
+    print(caller.recvfrom(1)[1][0], end="")
+"""
 
 
 def public(host: Host) -> str:
@@ -128,8 +146,9 @@ class Migration:
         self.server.call("exit", offer=True)
         wait_for("it uses the exit", lambda: self.laptop.cli("exit", "use", *options, check=False).returncode == 0, 30)
         try:
-            wait_until_seen_as(self.laptop.host, WEB_4, public(self.server.host))
-            yield
+            with self.tailnet.without_direct_datagrams(self.laptop.host):
+                wait_until_seen_as(self.laptop.host, WEB_4, public(self.server.host))
+                yield
         finally:
             self.laptop.cli("exit", "off")
 
@@ -231,6 +250,20 @@ def test_the_tailnet_works_through_an_exit_node_of_the_mesh(both):
         wait_until_resolved(both.laptop.host, "www.test", WEB_4)
         wait_until_resolved(both.laptop.host, f"old.{DOMAIN}", addresses(both.old)[0])
     both.wait_for_both()
+
+
+@pytest.mark.long
+def test_a_machine_that_keeps_calling_directly_is_answered_through_the_exit_node(both):
+    laptop = both.laptop.host
+
+    def answers_from() -> str:
+        return both.old.run([sys.executable, "-c", CALL, public(laptop)], check=False).stdout
+
+    laptop.start([sys.executable, "-c", ECHO])
+    wait_for_value("the source of the answer", answers_from, public(laptop), 30)
+    with both.using_exit_of_mesh():
+        wait_for_value("the source of the answer", answers_from, public(both.server.host), 30)
+    wait_for_value("the source of the answer", answers_from, public(laptop), 30)
 
 
 @pytest.mark.long
