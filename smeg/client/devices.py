@@ -145,14 +145,8 @@ def new_device(
         options = {"exit": True, **options}
 
     if move is not None:
-        peer = DevicePeer(ask, move["peer"])
         move = _with_warning_of_lost_spare(move, options)
-        options = _with_spare_of(move, {**options, "name": move["name"]})
-    elif renew:
-        peer, name = locate_device(ask, mesh, options["name"], options.get("peer"))
-        options = {**options, "name": name}
-    else:
-        peer = _peer_for_new_device(ask, options)
+    peer, options = _peer_and_options(ask, options, renew, move)
     with peer.parsing():
         plan = _plan(peer, options, renew, move)
         old_key = move["moved"]["wireguard"] if move and "moved" in move else plan.device.get("wireguard")
@@ -209,9 +203,18 @@ def prepare_move(ask: Ask, mesh: str, name: str, peer: str) -> PreparedMove:
     return ask(PREPARE_MOVE({"mesh": mesh, "name": _canonical_identifier(ask, mesh, name), "peer": peer}))
 
 
-def _peer_for_new_device(ask: Ask, options: DeviceOptions) -> DevicePeer:
+def _peer_and_options(
+    ask: Ask, options: DeviceOptions, renew: bool, move: PreparedMove | None
+) -> tuple[DevicePeer, DeviceOptions]:
+    """The peer that will hold the device, and the options with the name that an existing device has there."""
+    if move is not None:
+        return DevicePeer(ask, move["peer"]), _with_spare_of(move, {**options, "name": move["name"]})
+    if renew:
+        peer, name = locate_device(ask, options["mesh"], options["name"], options.get("peer"))
+        return peer, {**options, "name": name}
     request = DevicePeersRequest(mesh=options["mesh"], peer=options.get("peer"), spare=_spare_in(options))
-    return choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
+    request["has_endpoint"] = bool(options.get("endpoint"))
+    return choose_peer(ask, request, options.get("exit", False)), options
 
 
 def _with_warning_of_lost_spare(move: PreparedMove, options: DeviceOptions) -> PreparedMove:

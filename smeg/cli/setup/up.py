@@ -37,6 +37,7 @@ from smeg.cli.setup.reply_wait import ping_members
 from smeg.cli.setup.userspace import userspace_values
 from smeg.cli.sudo import with_sudo
 from smeg.client.accepted_domains import domains_for_newcomers, up_command
+from smeg.client.codes.short_codes import Code
 from smeg.client.configuring import load_config
 from smeg.client.doctor.port_check import firewall_of_commands
 from smeg.client.doctor.run import commands_to_open_ports, lan_only_hint
@@ -175,19 +176,7 @@ def up(
 
         undo_down()
     service = start_daemon(settings, config_values, proxy)
-
-    if url:
-        # Imported late: it loads urllib and TLS.
-        from smeg.cli.setup.sign_on import join_by_sign_in
-
-        membership = join_by_sign_in(settings, url, deadline)
-    elif code_or_token is None:
-        mesh_name = None if mesh is None else label_or_text(mesh)
-        # A mesh that is being dropped is no longer listed, but still has its name.
-        with explaining_loss_of_mesh(settings, further_codes=["name-taken"]):
-            membership = find_or_create_mesh(settings, mesh_name, deadline)
-    else:
-        membership = join(settings, code_or_token, deadline)
+    membership = _become_member(settings, url, code_or_token, mesh, deadline)
 
     with explaining_loss_of_mesh(settings):
         mesh_id = membership["mesh"]["id"]
@@ -234,6 +223,21 @@ def _sign_on_url(invitation: str | None) -> str | None:
     if invitation and invitation.strip().lower().startswith(("https://", "http://")):
         return invitation
     return None
+
+
+def _become_member(
+    settings: CliSettings, url: str | None, invitation: str | Code | None, mesh: str | None, deadline: float | None
+) -> MeshSetup:
+    if url:
+        # Imported late: it loads urllib and TLS.
+        from smeg.cli.setup.sign_on import join_by_sign_in
+
+        return join_by_sign_in(settings, url, deadline)
+    if invitation is not None:
+        return join(settings, invitation, deadline)
+    # A mesh that is being dropped is no longer listed, but still has its name.
+    with explaining_loss_of_mesh(settings, further_codes=["name-taken"]):
+        return find_or_create_mesh(settings, None if mesh is None else label_or_text(mesh), deadline)
 
 
 def _collect_result(
