@@ -60,9 +60,11 @@ def test_the_users_are_made_again_in_the_groups_that_a_purge_has_left(bed: Bed) 
 def test_a_machine_without_the_python_of_the_package_keeps_its_version(bed: Bed) -> None:
     (one,) = bed.boot("one")
     install(one, commit=commit_of(NEWEST))
-    version = one.run(f"rm $(readlink -f {PYTHON}); smeg-cli --version")
+    version, python = one.run("smeg-cli --version"), one.run(f"readlink -f {PYTHON}").strip()
+    one.run(f"mv {python} /root/python")
     one.put(deb(one.release), PACKAGE)
     assert "this package needs /usr/local/python" in one.run(f"! dpkg --install {PACKAGE} 2>&1")
+    one.run(f"mv /root/python {python}")  # The last release needs it too.
     assert one.run("smeg-cli --version; dpkg --audit") == version
 
 
