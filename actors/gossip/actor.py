@@ -153,6 +153,7 @@ class GossipActor(Actor[Inbox, Outbox]):
                 self.transport.close_stalled(self._links.monitored.set_monitored(message), now)
             case m.LivenessChanged():
                 self.transport.nodes_returned(self._links.take_returned(message), now)
+                return self._search.liveness_changed(message, now)
             case m.IsolationChanged():
                 return self._search.isolation_changed(message, now)
             case m.Dial():

@@ -188,6 +188,14 @@ class AddressBook:
 
         return nsmallest(count, diallable or peers, key=permanent_first_in_ring_order)
 
+    def is_stranded(self, mesh: str, own: NodeKey, pruned: Container[NodeKey]) -> bool:
+        """Whether `own` is a peer that cannot be dialled, and there are peers that can, but all of them are pruned."""
+        members = self._members.get(mesh, Members())
+        if own not in members or not members[own].is_undiallable_peer:
+            return False
+        diallable = [key for key in members.peers if members[key].record.diallable]
+        return bool(diallable) and all(key in pruned for key in diallable)
+
     def target_of_member(self, mesh: str, key: NodeKey) -> ConnectionTarget:
         """How to reach a member. Raises `RemoteError` (`unknown-member`)."""
         member = self._members[mesh].get(key) if mesh in self._members else None

@@ -118,3 +118,23 @@ def test_a_node_that_nobody_can_dial_soon_gives_up_a_connection_that_its_nat_has
         assert own.until(lambda: peer.step() or own.count("connections-out"))
         limits = LIMITS.with_fast_keepalive() if is_quick else LIMITS
         assert seconds_without_acknowledgement(port) == limits.user_timeout
+
+
+@pytest.mark.parametrize(("is_diallable", "has_other_peer"), [(False, False), (True, False), (False, True)])
+def test_a_peer_searches_for_a_pruned_one_if_nothing_else_can_tell_of_its_return(is_diallable, has_other_peer) -> None:
+    with ExitStack() as stack:
+        own, peer, store = Processes(stack).observer({}), Outside(stack).node(curve=PEER.curve), NodeStore(HOME.id)
+        for node, record in {
+            OBSERVER: OwnRecord("own", at(1), diallable=is_diallable),
+            PEER: OwnRecord("peer", at(peer.transport.port)),
+            HOME.founder("third"): OwnRecord("third", at(2), diallable=has_other_peer),
+        }.items():
+            store.take([*node.certificates, node.record(1, record).raw])
+        own.handle(m.MembersChanged(HOME.id, store.members))
+        own.handle(m.LivenessChanged(HOME.id, None, frozenset({PEER.key})))
+        is_searching = any(isinstance(each, m.PeersDialled) for each in own.sent)
+        assert is_searching == (not is_diallable and not has_other_peer)
+        if is_searching:
+            assert own.until(lambda: peer.step() or own.reaches(PEER))
+            own.handle(m.LivenessChanged(HOME.id, None, frozenset()))
+            assert [each for each in own.sent if isinstance(each, m.PeersDialled)][-1].endpoints == ()

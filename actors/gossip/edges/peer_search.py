@@ -1,4 +1,7 @@
-"""Redials some peers, each known by its CurveZMQ public key (`curve`), while this node reaches no member of a mesh.
+"""Redials some peers, each known by its CurveZMQ public key (`curve`), without the transport's backoff.
+
+It does so while this node is *isolated* (it hears no member of a mesh), or *stranded*: it is a peer behind NAT, and has
+pruned all peers that can be dialled. They cannot dial it when they return, and no other member can tell it of that.
 
 It reports the last result at each endpoint, from which `status` diagnoses the cause. Suspend or roaming clears them.
 """
@@ -54,7 +57,7 @@ class _Peer(Struct):
     """The consecutive rounds that began with a connection. A failed attempt resets it."""
 
     def report(self) -> Iterator[m.DialledEndpoint]:
-        # This node is isolated, so a connection that has lasted for a whole round has delivered nothing.
+        # The peer is not heard, so a connection that has lasted for a whole round has delivered nothing.
         is_silent = self.connected_rounds > 1
         without_result = set(self.published_by_resolved.values())
         for endpoint, published in self.published_by_resolved.items():
@@ -68,7 +71,7 @@ class _Peer(Struct):
 
 
 class _Search(Struct):
-    """The search in one mesh. It exists only while this node is isolated there."""
+    """The search in one mesh. It exists only while this node is isolated or stranded there."""
 
     round_at: float
     peer_by_curve: dict[bytes, _Peer] = field(default_factory=dict)
@@ -87,18 +90,29 @@ class PeerSearch:
         self._resolver = resolver
         self._has_route = has_route
         self._search_by_mesh: dict[str, _Search] = {}
+        self._isolated: dict[str, bool] = {}
+        self._stranded: dict[str, bool] = {}
 
     def isolation_changed(self, message: m.IsolationChanged, now: float) -> list[m.PeersDialled]:
-        if message.is_isolated:
-            self._search_by_mesh.setdefault(message.mesh, _Search(now))
+        self._isolated[message.mesh] = message.is_isolated
+        return self._begin_or_end(message.mesh, now)
+
+    def liveness_changed(self, message: m.LivenessChanged, now: float) -> list[m.PeersDialled]:
+        self._stranded[message.mesh] = self._address_book.is_stranded(message.mesh, self._own, message.pruned)
+        return self._begin_or_end(message.mesh, now)
+
+    def _begin_or_end(self, mesh: str, now: float) -> list[m.PeersDialled]:
+        if self._isolated.get(mesh) or self._stranded.get(mesh):
+            self._search_by_mesh.setdefault(mesh, _Search(now))
             return []
-        ended_search = self._search_by_mesh.pop(message.mesh, None)
+        ended_search = self._search_by_mesh.pop(mesh, None)
         if ended_search is None:
             return []
-        return [m.PeersDialled(message.mesh, endpoints=())]
+        return [m.PeersDialled(mesh, endpoints=())]
 
     def mesh_stopped(self, mesh: str) -> None:
-        self._search_by_mesh.pop(mesh, None)
+        for by_mesh in (self._search_by_mesh, self._isolated, self._stranded):
+            by_mesh.pop(mesh, None)
 
     def restart(self, now: float) -> None:
         self._search_by_mesh = {mesh: _Search(now) for mesh in self._search_by_mesh}
@@ -126,7 +140,7 @@ class PeerSearch:
         return DialResult.NO_ANSWER
 
     def act(self, dispatcher: Dispatcher, schedule: Schedule) -> list[m.PeersDialled]:
-        """Start the rounds that are due, and report the latest results in each mesh where this node is isolated."""
+        """Start the rounds that are due, and report the latest results of each search."""
         out = []
         for mesh, search in self._search_by_mesh.items():
             if schedule.is_due(search.round_at):
