@@ -197,7 +197,7 @@ def end_access(
     result["failures"] += failures
     result["warnings"] += map(problem_row, _remaining_tokens(ask, mesh))
     result["warnings"] += [*unread_rules, *map(problem_row, remaining_rules(rules))]
-    changed = result["changed"] or has_ended_name or bool(cancelled or removed or ended_reach)
+    changed = any((result["changed"], has_ended_name, cancelled, removed, ended_reach))
     delivery = joint_delivery(*ending, *cancelled, *result["evictions"], *removed)
     return {
         **result,

@@ -15,7 +15,7 @@ SCRIPT = Path(packaging.__file__).with_name("from-source.sh")
 
 @pytest.mark.slow
 def test_a_second_signal_does_not_end_the_clean_up(tmp_path: Path) -> None:
-    """`make` passes on the signal that the whole process group has got already."""
+    """`make` forwards the signal that the whole process group has already received."""
     programs = {
         "python": f'[ "$2" != venv ] || {{ kill -TERM $PPID; exit; }}\n'
         f'case $* in *base_prefix*) ;; *) exec "{sys.executable}" "$@" ;; esac',

@@ -45,7 +45,7 @@ make_work_folder() {
   mkdir -p "$1"
   work=$(mktemp -d "$(readlink -f "$1")/.smegmesh-build.XXXXXX")
   trap clean_up EXIT
-  # make passes on a signal that this script has got already, and the second one would end the clean-up.
+  # make forwards a signal that this script has already received, and the second one would end the clean-up.
   trap 'trap "" HUP INT PIPE TERM; exit 1' HUP INT PIPE TERM
   export TMPDIR="$work"
 }
